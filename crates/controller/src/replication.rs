@@ -59,8 +59,8 @@ pub struct Policy<'a> {
     /// The controller's configuration file.
     file: &'a Values,
     is_enabled: bool,
-    /// Whether an operator has set the brokers' `min.insync.replicas`.
-    has_chosen_min_isr: bool,
+    /// The brokers' `min.insync.replicas`, if an operator has set it.
+    chosen_min_isr: Option<&'a str>,
     /// The registered brokers that are not being decommissioned. Fenced brokers count.
     brokers: Vec<NodeId>,
 }
@@ -71,12 +71,10 @@ impl<'a> Policy<'a> {
     pub fn new(image: &'a MetadataImage, file: &'a Values) -> Self {
         let cluster = image.configs.get(&ConfigResource::all_brokers()).map(Arc::as_ref);
         let in_file = file.get(MIN_ISR).map(|value| value.trim());
-        let has_chosen_min_isr = match cluster.and_then(|values| values.get(MIN_ISR)) {
-            Some(value) if value.trim() == "1" => {
-                in_file == Some("1") || Flag::ChosenMinIsr.is_set(image)
-            }
-            Some(_) => true,
-            None => in_file.is_some(),
+        let in_cluster = cluster.and_then(|values| values.get(MIN_ISR)).map(|value| value.trim());
+        // The controller itself sets the cluster's value to 1 when it enables eligible leader replicas.
+        let is_chosen = |value: &&str| {
+            *value != "1" || in_file == Some("1") || Flag::ChosenMinIsr.is_set(image)
         };
         let brokers = image.brokers.keys().copied();
         Self {
@@ -84,14 +82,17 @@ impl<'a> Policy<'a> {
             file,
             is_enabled: configured(BalancerValues { cluster, file })
                 .unwrap_or_else(|| Flag::Automatic.is_set(image)),
-            has_chosen_min_isr,
+            chosen_min_isr: in_cluster.or(in_file).filter(is_chosen),
             brokers: brokers.filter(|id| !is_decommissioned(image, *id)).collect(),
         }
     }
 
-    /// Returns the policy as it would be during a broker's decommission.
+    /// Returns the policy as it would be during a broker's decommission. If the broker is down, the
+    /// others that are down are expected to leave too, or else none of them could be the first.
     pub(crate) fn without(mut self, id: NodeId) -> Self {
-        self.brokers.retain(|other| *other != id);
+        let image = self.image;
+        let is_down = |id: NodeId| image.broker(id).is_none_or(|broker| broker.fenced);
+        self.brokers.retain(|other| *other != id && !(is_down(id) && is_down(*other)));
         self
     }
 
@@ -113,13 +114,18 @@ impl<'a> Policy<'a> {
     }
 
     /// Returns the number of replicas that a topic should have, if that number is automatic. A
-    /// decommission does not take a topic below `ottla.topic.replication.factor.min`.
+    /// decommission does not take a topic below `ottla.topic.replication.factor.min`, or below a
+    /// `min.insync.replicas` that an operator has chosen.
     pub(crate) fn replicas(&self, topic: &TopicImage, rules: &TopicRules) -> Option<usize> {
-        if !self.mark(topic, Mark::stored(self.image, topic.id)).replicas {
+        let mark = self.mark(topic, Mark::stored(self.image, topic.id));
+        if !mark.replicas {
             return None;
         }
+        let own = self.own_min_isr(topic).filter(|_| !mark.min_isr);
+        let chosen = own.or(self.chosen_min_isr.filter(|_| !self.has_default_min_isr(&topic.name)));
+        let least = chosen.and_then(|value| value.parse().ok()).unwrap_or(1);
         let most = self.replicas_max(&topic.name);
-        let mut counts = self.replicas_for_brokers(&topic.name)..most;
+        let mut counts = self.replicas_for_brokers(&topic.name).max(least)..most;
         let is_allowed =
             |count: &usize| rules.check_replication_factor(&topic.name, *count).is_ok();
         Some(counts.find(is_allowed).unwrap_or(most))
@@ -174,11 +180,15 @@ impl<'a> Policy<'a> {
             self.image.broker(*id).is_some_and(|broker| broker.is_active() && !broker.is_cordoned())
         };
         topic.partitions.values().any(|partition| {
-            partition.replicas.len() < wanted
+            self.registered_replicas(partition) < wanted
                 && partition.has_leader()
                 && !partition.is_reassigning()
                 && self.brokers.iter().any(|id| !partition.replicas.contains(id) && is_open(id))
         })
+    }
+
+    fn registered_replicas(&self, partition: &PartitionImage) -> usize {
+        partition.replicas.iter().filter(|id| self.image.broker(**id).is_some()).count()
     }
 
     /// Returns how to change a topic's automatic minimum now, if at all.
@@ -195,7 +205,12 @@ impl<'a> Policy<'a> {
         {
             return Some(MinIsrChange::Raise);
         }
-        let is_small = || partitions().all(|partition| partition.replicas.len() < REPLICAS);
+        // A replica on an unregistered broker counts while another broker can take its place.
+        let copies = |partition: &PartitionImage| match self.brokers.len() {
+            REPLICAS.. => partition.replicas.len(),
+            _ => self.registered_replicas(partition),
+        };
+        let is_small = || partitions().all(|partition| copies(partition) < REPLICAS);
         // The change clears the eligible leader replicas, which an offline partition needs.
         let is_online = || partitions().all(|partition| partition.has_leader());
         (current.is_some() && (!has_default || is_small()) && is_online())
@@ -204,7 +219,7 @@ impl<'a> Policy<'a> {
 
     /// Returns false if the operator's value for the brokers applies to the topic.
     fn has_default_min_isr(&self, topic: &str) -> bool {
-        !self.has_chosen_min_isr
+        self.chosen_min_isr.is_none()
             || topic == AUDIT_TOPIC
             || OWN_MIN_ISR.iter().any(|(name, _)| *name == topic)
     }

@@ -28,8 +28,8 @@ pub struct RegistryConfig {
     pub client_tls: Option<ClientTls>,
     /// `kafkastore.topic`.
     pub topic: String,
-    /// `kafkastore.topic.replication.factor`, capped at the number of brokers.
-    pub replication_factor: i16,
+    /// `kafkastore.topic.replication.factor`, if it is set. It is capped at the number of brokers.
+    pub replication_factor: Option<i16>,
     /// `kafkastore.init.timeout.ms`: timeout for creating and reading the topic.
     pub start_timeout: Duration,
     /// `schema.compatibility.level`: the default compatibility level.
@@ -96,6 +96,7 @@ impl RegistryConfig {
         });
         let client_tls = has_https.then(|| ClientTls::load(&confluent::tls(values))).transpose();
         let (client, warnings) = client(values)?;
+        let factor = "kafkastore.topic.replication.factor";
         let config = Self {
             uses_inter_instance_https: uses_inter_instance_https(&settings, &listeners)?,
             listeners,
@@ -106,6 +107,7 @@ impl RegistryConfig {
             } else {
                 settings.flag("leader.eligibility")
             },
+            replication_factor: settings.number(factor).filter(|_| values.contains_key(factor)),
             ..Self::from_values(&settings, client)
         };
         Ok((config, notices.iter().map(Notice::to_string).chain(warnings).collect()))
@@ -122,7 +124,7 @@ impl RegistryConfig {
             uses_inter_instance_https: false,
             client_tls: None,
             topic: settings.string("kafkastore.topic"),
-            replication_factor: settings.number("kafkastore.topic.replication.factor").unwrap_or(3),
+            replication_factor: None,
             start_timeout: settings.millis("kafkastore.init.timeout.ms"),
             compatibility_level: level.and_then(Level::named).unwrap_or(Level::Backward),
             modes_are_mutable: settings.flag("mode.mutability"),

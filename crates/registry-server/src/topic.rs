@@ -28,8 +28,9 @@ pub(crate) async fn prepare(
     let topic = &config.topic;
     let servers = config.client.bootstrap_servers.join(",");
     let unreachable = |error| unreachable(config, error);
+    let factor = config.replication_factor;
     let replicas =
-        ottla_state_topic::cap_replication_factor(admin, config.replication_factor).await;
+        ottla_state_topic::cap_replication_factor(admin, factor.unwrap_or(REPLICAS)).await;
     let new = NewTopic {
         name: topic.clone(),
         partitions: Some(1),
@@ -37,8 +38,7 @@ pub(crate) async fn prepare(
         configs: BTreeMap::from([(POLICY.to_owned(), "compact".to_owned())]),
         ..NewTopic::default()
     };
-    let is_default = config.replication_factor == REPLICAS;
-    let replication = if is_default { Replication::Default } else { Replication::Requested };
+    let replication = factor.map_or(Replication::Default, |_| Replication::Requested);
     let created = ottla_state_topic::create_synced(admin, new, replication).await;
     let is_new = created.map_err(unreachable)?;
     let client = config.client.clone();

@@ -74,16 +74,13 @@ pub(super) fn shrink(cluster: &Cluster) -> Vec<Move> {
 
 /// Returns a plan that adds a replica to each partition that has too few, the smallest sets first.
 pub(super) fn grow(cluster: &Cluster, disk_max_load: f64) -> Plan {
-    let is_staying = |id: &NodeId| {
-        let broker = cluster.broker(*id);
-        broker.departure.is_none() && broker.state != BrokerState::Unregistered
-    };
+    let is_staying = |id: &NodeId| cluster.broker(*id).departure.is_none();
     let mut plan = Plan::default();
     let mut loads = None;
     let largest = cluster.topics.iter().filter_map(|topic| topic.replicas_wanted).max();
     for count in 1..largest.unwrap_or(0) {
         let is_due = |partition: &&Partition| {
-            partition.replicas.len() == count
+            present_replicas(cluster, partition).count() == count
                 && is_settled(partition)
                 && partition.replicas.iter().all(is_staying)
         };
@@ -106,6 +103,14 @@ pub(super) fn grow(cluster: &Cluster, disk_max_load: f64) -> Plan {
         }
     }
     plan
+}
+
+/// Returns the replicas that can stay. The controller rejects a replica list that contains an
+/// unregistered broker. An in-sync replica on one shows that the snapshot is stale.
+fn present_replicas(cluster: &Cluster, partition: &Partition) -> impl Iterator<Item = NodeId> {
+    partition.replicas.iter().copied().filter(|id| {
+        cluster.broker(*id).state != BrokerState::Unregistered || partition.in_sync.contains(id)
+    })
 }
 
 fn is_settled(partition: &Partition) -> bool {
@@ -149,12 +154,7 @@ impl<'c> Loads<'c> {
         partition: &Partition,
         count: usize,
     ) -> Result<Vec<NodeId>, Cause> {
-        let mut replicas = partition.replicas.clone();
-        // The controller rejects a replica list that contains an unregistered broker.
-        replicas.retain(|id| {
-            self.cluster.broker(*id).state != BrokerState::Unregistered
-                || partition.in_sync.contains(id)
-        });
+        let mut replicas: Vec<NodeId> = present_replicas(self.cluster, partition).collect();
         while replicas.len() > count {
             self.remove(partition, &mut replicas);
         }

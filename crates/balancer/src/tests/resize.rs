@@ -18,7 +18,8 @@ fn causes(plan: &Plan) -> Vec<Cause> {
 #[test]
 fn single_copies_grow_first_and_into_other_racks() {
     let cluster = automatic(&["a", "a", "b", "c"], &[&[1, 3], &[1], &[1], &[1, 2, 3]], 3);
-    let expected = [(1, vec![1, 4]), (2, vec![1, 3]), (0, vec![1, 3, 4])];
+    // Broker 3 already has two replicas, and broker 2 shares the leader's rack.
+    let expected = [(1, vec![1, 4]), (2, vec![1, 4]), (0, vec![1, 3, 4])];
     assert_eq!(targets(&Plan::new(&cluster, GOALS)), expected);
 }
 

@@ -11,6 +11,7 @@ use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRe
 use super::alter::resource_of;
 use crate::api_error::{ApiError, code_and_message};
 use crate::controller::{Controller, ControllerResult};
+use crate::replication::MIN_ISR;
 
 impl Controller {
     pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> ControllerResult {
@@ -42,14 +43,13 @@ impl Controller {
                 current.get(**name) != **value || resource.kind == ResourceType::Broker
             })
             .map(|(name, value)| ((*name).to_owned(), value.cloned()));
-        // Keep the bucket ID. The controller sets it, so a client that replaces its own settings
-        // does not include it.
-        let dropped = current
-            .keys()
-            .filter(|name| {
-                !by_name.contains_key(name.as_str()) && *name != OTTLA_REMOTE_STORAGE_ID.name()
-            })
-            .map(|name| (name.clone(), None));
+        // A client that replaces its own settings does not include those that the controller sets.
+        let is_kept = |name: &str| {
+            by_name.contains_key(name)
+                || name == OTTLA_REMOTE_STORAGE_ID.name()
+                || (name == MIN_ISR && self.has_automatic_min_isr(&resource))
+        };
+        let dropped = current.keys().filter(|name| !is_kept(name)).map(|name| (name.clone(), None));
         self.client_config_records(&resource, set.chain(dropped).collect())
     }
 }

@@ -15,7 +15,7 @@ use crate::controller::Controller;
 /// Maximum number of stale marks, and of minimums, that one command changes.
 const CHANGES_MAX: usize = 1000;
 
-/// What automatic replication decides for a new topic.
+/// The decisions of automatic replication for a new topic.
 pub(crate) struct TopicDefaults {
     pub mark: Mark,
     /// The replication factor, if it is automatic.
@@ -70,6 +70,14 @@ impl Controller {
         Mark { replicas: false, ..Mark::stored(&self.image, id) }.change(&self.image, id)
     }
 
+    /// Returns whether a resource is a topic whose `min.insync.replicas` the controller sets.
+    pub(crate) fn has_automatic_min_isr(&self, resource: &ConfigResource) -> bool {
+        let topic = self.image.topics.by_name(&resource.name);
+        topic.filter(|_| resource.kind == ResourceType::Topic).is_some_and(|topic| {
+            self.replication_policy().mark(topic, Mark::stored(&self.image, topic.id)).min_isr
+        })
+    }
+
     /// Returns the record for a resource whose `min.insync.replicas` an operator has chosen.
     pub(crate) fn fix_min_isr(&self, resource: &ConfigResource) -> Option<MetadataRecord> {
         if resource.kind == ResourceType::Topic {
@@ -114,7 +122,7 @@ impl Controller {
 
 impl Policy<'_> {
     /// Returns the marks for the internal topics of an existing cluster. The values that the
-    /// controller's file sets stay as they are.
+    /// controller's file sets stay as they are, and so does a factor above the default.
     fn adoptions(&self) -> impl Iterator<Item = MetadataRecord> {
         let names = INTERNAL_TOPICS.into_iter().chain(SERVICE_TOPICS);
         let names = names.filter(|name| *name != AUDIT_TOPIC);
@@ -131,8 +139,9 @@ impl Policy<'_> {
                 None => true,
                 Some(value) => own.is_some() && !is_set("min.isr") && matches!(value, "1" | "2"),
             };
-            let mark = Mark { replicas: !is_set("replication.factor"), min_isr: has_default };
-            mark.change(self.image, topic.id)
+            let is_large = topic.partitions.values().any(|it| it.replicas.len() > REPLICAS);
+            let replicas = !is_large && !is_set("replication.factor");
+            Mark { replicas, min_isr: has_default }.change(self.image, topic.id)
         })
     }
 }

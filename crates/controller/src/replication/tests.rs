@@ -7,14 +7,16 @@ use ottla_metadata::config::properties::parse;
 use ottla_metadata::decommission;
 use ottla_time::MonotonicTime;
 use ottla_wire::additions::{Addition as _, DefaultReplication, FixedReplication};
+use ottla_wire::messages::alter_configs_request::AlterConfigsResource;
 use ottla_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, IncrementalAlterConfigsRequest, RemoveTopicRecord, ResponseBody,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest, RemoveTopicRecord,
+    ResponseBody, UnregisterBrokerRequest,
 };
 
 use super::*;
@@ -167,8 +169,8 @@ fn minimum_rises_only_after_the_third_replica_is_in_sync() {
     let mut fixture = cluster(true, "", &[1]);
     create(&mut fixture, vec![topic("t", -1, None)]);
     fixture.add_brokers(&[2, 3, 4]);
+    assert!(fixture.controller.replication_policy().has_work());
     for replicas in [2, 3] {
-        assert!(fixture.controller.replication_policy().has_work());
         round(&mut fixture);
         round(&mut fixture);
         assert_eq!(shape(&fixture, "t"), (replicas, None));
@@ -266,6 +268,66 @@ fn decommission_keeps_the_replicas_that_are_required() {
         let error = alter(&mut fixture, decommission::request(3, true)).expect("an error");
         assert!(error.contains("Too few brokers would remain"), "{error}");
     }
+}
+
+#[test]
+fn decommission_keeps_the_replicas_that_a_chosen_minimum_needs() {
+    for (file, own) in [("", Some("2")), ("min.insync.replicas=2", None)] {
+        let mut fixture = cluster(true, file, &[1, 2, 3]);
+        create(&mut fixture, vec![topic("t", -1, own)]);
+        assert_eq!(alter(&mut fixture, decommission::request(3, true)), None);
+        settle(&mut fixture);
+        let error = alter(&mut fixture, decommission::request(2, true)).expect("an error");
+        assert!(error.contains("Too few brokers would remain"), "{error}");
+    }
+}
+
+#[test]
+fn two_brokers_that_are_down_can_be_decommissioned() {
+    let mut fixture = cluster(true, "", &[1]);
+    fixture.register(2, 1, -1);
+    fixture.register(3, 1, -1);
+    create(&mut fixture, vec![topic("t", -1, None)]);
+    for id in [2, 3] {
+        assert_eq!(alter(&mut fixture, decommission::request(id, true)), None);
+    }
+    settle(&mut fixture);
+    assert_eq!(shape(&fixture, "t"), (1, None));
+}
+
+#[test]
+fn replica_on_an_unregistered_broker_is_no_copy() {
+    let mut fixture = cluster(true, "", &[1, 2, 3]);
+    create(&mut fixture, vec![topic("t", -1, None)]);
+    fixture.call(UnregisterBrokerRequest { broker_id: 3, ..Default::default() }, 0);
+    settle(&mut fixture);
+    assert_eq!(shape(&fixture, "t").1, None);
+    fixture.add_brokers(&[4]);
+    settle(&mut fixture);
+    assert_eq!(shape(&fixture, "t"), (3, Some("2")));
+    assert!(fixture.partition("t", 0).isr.contains(&NodeId(4)));
+}
+
+#[test]
+fn replacing_all_settings_keeps_the_automatic_minimum() {
+    let mut fixture = cluster(true, "", &[1, 2, 3]);
+    create(&mut fixture, vec![topic("t", -1, None), topic("chosen", -1, Some("3"))]);
+    let resources = ["t", "chosen"].map(|name| AlterConfigsResource {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: name.to_owned(),
+        ..Default::default()
+    });
+    fixture.call(AlterConfigsRequest { resources: resources.into(), ..Default::default() }, 2);
+    assert_eq!([shape(&fixture, "t").1, shape(&fixture, "chosen").1], [Some("2"), None]);
+}
+
+#[test]
+fn opting_in_leaves_a_larger_factor_alone() {
+    let mut fixture = cluster(false, "", &[1, 2, 3, 4]);
+    create(&mut fixture, vec![topic("_schemas", 4, None)]);
+    set_for_cluster(&mut fixture, OTTLA_REPLICATION_AUTOMATIC.name(), "true");
+    settle(&mut fixture);
+    assert!(alter(&mut fixture, decommission::request(4, true)).is_some());
 }
 
 #[test]

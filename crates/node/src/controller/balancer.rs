@@ -17,11 +17,12 @@ use std::time::Duration;
 use ottla_balancer::status::{Mode, State};
 use ottla_balancer::{Actions, Ledger, Outcome, Reason, Round, Rounds, Settings};
 use ottla_controller::Request;
-use ottla_controller::balancer::{BalancerCommand, is_decommissioned, ledger, snapshot};
+use ottla_controller::balancer::{BalancerCommand, ledger, snapshot};
 use ottla_controller::replication::Policy;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::Values;
+use ottla_metadata::decommission::{Decommission, Stage};
 use ottla_replicas::BrokerListener;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicTime;
@@ -190,7 +191,7 @@ impl<'a> Term<'a> {
         let policy = Policy::new(&image, file);
         let has_work = self.settings.mode != Mode::Off
             || !requests.ids.is_empty()
-            || image.brokers.keys().any(|id| is_decommissioned(&image, *id))
+            || Decommission::all(&image).values().any(|found| found.stage != Stage::Done)
             || ledger(&image) != Ledger::default()
             || policy.has_work();
         if has_work {

@@ -53,7 +53,8 @@ const JOB: JobKind = JobKind {
 const SEEDS_JOB: JobKind = JobKind {
     name: "seeds",
     summary: "The only seed would form a second cluster if it lost its disk",
-    hint: "List every voter in controller.quorum.bootstrap.servers on all nodes, and restart them.",
+    hint: "List three controllers, or every voter, in controller.quorum.bootstrap.servers on all \
+           nodes, and restart them.",
     grace: Duration::from_secs(60),
 };
 
@@ -144,12 +145,16 @@ impl Upkeep {
             }
         };
         let voters = description.current_voters.len();
-        if self.policy.keeps_voters && self.policy.seeds.len() <= 1 && voters > 1 {
+        let image = self.quorum.image();
+        let controllers = image.controllers.len();
+        let has_one_seed = self.policy.keeps_voters && self.policy.seeds.len() <= 1;
+        if has_one_seed && voters > 1 {
             self.seeds_job.failed("", format_args!("the quorum has {voters} voters"));
+        } else if has_one_seed && controllers >= 3 {
+            self.seeds_job.failed("", format_args!("only 1 of {controllers} controllers votes"));
         } else {
             self.seeds_job.succeeded("");
         }
-        let image = self.quorum.image();
         let cluster = image.configs.get(&ConfigResource::all_brokers()).map(Arc::as_ref);
         let heal_after =
             BalancerValues { cluster, file: &self.file }.text(OTTLA_BALANCER_HEAL_AFTER_MS);

@@ -120,6 +120,10 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
     let brokers = facts.nodes.values().filter(|node| node.address.is_some()).count();
+    // Automatic topics may be waiting for their second replica, and the advice would fix them at two.
+    if brokers == 2 && (!facts.moving.is_empty() || facts.nodes.values().any(|it| it.is_down())) {
+        return Vec::new();
+    }
     let finding = |topic: &str| Finding {
         urgency: Urgency::Info,
         rule: "single-replica",
