@@ -35,11 +35,18 @@ fn acknowledged_records_survive_kills_with_a_wal() {
         .set("ottla.journal.file.bytes", 1 << 20)
         .set("ottla.journal.files", 2);
     survive_kills(&setup, rounds(6));
-    let wal_files = ["ottla-journal-0", "ottla-journal-1"].map(|name| setup.data.join(name));
-    for wal_file in wal_files {
-        let metadata = std::fs::metadata(&wal_file).expect("a journal");
-        assert_eq!(metadata.len(), 1 << 20, "{}", wal_file.display());
-    }
+    // A clean shutdown removes the files.
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    client.create_topic("filler", 1, &[]);
+    let has_size = |name| {
+        std::fs::metadata(setup.data.join(name)).is_ok_and(|metadata| metadata.len() == 1 << 20)
+    };
+    until_true("both files have the configured size", || {
+        let _ = client.produce("filler", &[&vec![b'x'; 100_000]]).expect("the server responds");
+        ["ottla-journal-0", "ottla-journal-1"].into_iter().all(has_size)
+    });
+    assert!(!setup.data.join("ottla-journal-2").exists());
 }
 
 /// The controller removes a killed broker from 1,000 partitions at a time, and makes the broker

@@ -9,7 +9,8 @@ const TOPIC: &str = "cut";
 
 /// Creates a topic replicated to all nodes, and writes these records.
 fn topic(cluster: &Cluster, values: &[&str]) {
-    cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
+    // With a higher minimum, the partition would wait for an eligible replica that stays down.
+    cluster.client(1).create_replicated(TOPIC, 1, 3, &[("min.insync.replicas", "1")]);
     cluster.wait_for_isr_size(TOPIC, 0, 3);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     for value in values {

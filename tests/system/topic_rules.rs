@@ -102,7 +102,7 @@ fn dynamic_rules_survive_a_controller_failover_and_can_be_turned_off() {
     const CONTROLLERS: [i32; 3] = [7, 8, 9];
     let mut cluster = SeparateRoles::start(&CONTROLLERS, &[1, 2], |id, _| {
         let rule = if CONTROLLERS.contains(&id) { "ottla.topic.partitions.max=2" } else { "" };
-        rule.to_owned()
+        format!("default.replication.factor=1\n{rule}")
     });
     let broker = &cluster.setups[&1];
     assert_accepted(broker, "topics --create --topic shop.orders --replica-assignment 1:2");

@@ -57,7 +57,7 @@ pub struct Wal {
     stats: Counters,
 }
 
-/// What the WAL does with appends and with its files.
+/// The state that decides how the WAL treats appends and its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
     /// The logs may still need the previous process's files.

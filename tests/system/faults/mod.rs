@@ -16,6 +16,7 @@ mod shapes;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -238,8 +239,10 @@ fn inject(
                 let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
                 assert!(written.is_err(), "the disk is larger than it should be");
                 // Wait until a write hits the full disk and the other replicas continue without
-                // this node.
+                // this node. The node frees its write-ahead log first, so the disk is filled again.
+                let mut file = fs::File::options().append(true).open(&ballast).expect("it exists");
                 until("the node is out of the in-sync set", || {
+                    while file.write_all(&[0; 1 << 16]).is_ok() {}
                     let known = cluster.partition(PROBED, 0)?;
                     (!known.isr_nodes.contains(&3)).then_some(())
                 });

@@ -19,7 +19,8 @@ fn run(cluster: &Cluster, subcommand: &str, arguments: &str) -> Result<String, S
 #[track_caller]
 fn wait_for_replicas(cluster: &Cluster, topic: &str, count: usize, min_isr: usize) {
     retry(WAIT_TIMEOUT, || {
-        let text = run(cluster, "topics", &format!("--describe --topic {topic}"))?;
+        let pattern = topic.replace('.', "[.]");
+        let text = run(cluster, "topics", &format!("--describe --topic {pattern}"))?;
         let has_count = |label| {
             let mut lists = text.split(label).skip(1).map(|rest| rest.split('\t').next());
             lists.all(|list| list.is_some_and(|list| list.split(',').count() == count))
@@ -66,7 +67,7 @@ fn default_and_internal_topics_follow_the_cluster_from_one_node_to_three_and_bac
         topics.iter().for_each(|topic| wait_for_replicas(&cluster, topic, count, min_isr));
     }
     wait_for_replicas(&cluster, "single", 1, 1);
-    let status = cluster.try_tool("status", &[]).unwrap_or_else(|output| output);
+    let status = cluster.try_tool("status", &["--json"]).unwrap_or_else(|output| output);
     assert!(status.contains("topics --alter --topic single --replication-factor 3"), "{status}");
     assert_eq!(status.matches("has one replica").count(), 1, "{status}");
 

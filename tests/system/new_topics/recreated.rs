@@ -63,13 +63,14 @@ fn recovery_point_of_the_old_topic_does_not_hide_records_from_the_wal() {
     write(&mut client, b"first", 1);
     let segment = setup.data.join("t-0/00000000000000000000.log");
     let flushed_bytes = fs::metadata(&segment).expect("a segment").len();
-    write(&mut client, &vec![b'x'; 200_000], 10);
+    // Larger records would be synced in their segment instead of the WAL.
+    write(&mut client, &vec![b'x'; 100_000], 15);
     node.kill();
     // The power fails between the roll and the flush of the first segment.
     let file = fs::File::options().write(true).open(&segment).expect("a segment");
     file.set_len(flushed_bytes).expect("truncated");
     let node = setup.start();
-    assert_eq!(Client::connect(node.address).read_all(TOPIC).len(), 11);
+    assert_eq!(Client::connect(node.address).read_all(TOPIC).len(), 16);
 }
 
 #[test]

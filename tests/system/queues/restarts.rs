@@ -53,6 +53,12 @@ async fn new_jobs_are_delivered_after_a_truncation(mut queue: Queue, new_jobs: &
         // The length of the first batch follows its base offset.
         let length = u32::from_be_bytes(bytes[8..12].try_into().expect("four bytes"));
         fs::write(&segment, &bytes[..12 + length as usize]).expect("a writable segment");
+        // The write-ahead log would restore the jobs.
+        for entry in fs::read_dir(&setup.data).expect("a log directory").flatten() {
+            if entry.file_name().to_string_lossy().starts_with("ottla-journal-") {
+                fs::remove_file(entry.path()).expect("a removable file");
+            }
+        }
     });
     for job in new_jobs {
         queue.send(0, job).await;

@@ -90,9 +90,11 @@ fn three_nodes_come_back_as_one_that_grows_again() {
         r#"{{"version":1,"partitions":[{{"topic":"{TOPIC}","partition":0,"replicas":[8]}}]}}"#
     );
     fs::write(&plan, moved).expect("the write succeeds");
+    // The internal topics may still be gaining their second replicas.
+    let plan = plan.display();
     tool(
         &first,
-        &format!("reassign-partitions --execute --reassignment-json-file {}", plan.display()),
+        &format!("reassign-partitions --execute --additional --reassignment-json-file {plan}"),
     );
     read(&mut Client::connect(address.into()), 0..305);
     until_true("the new controller votes", || {

@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 /// `request.timeout.ms`.
 const LEADER_CHANGE_WINDOW: Duration = Duration::from_secs(60);
 
-/// What a connection knows about the batch before the one that it appends.
+/// A connection's knowledge of the batch before the one that it appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Predecessor {
     /// The producer has no earlier batch to retry, or is not an idempotent client.

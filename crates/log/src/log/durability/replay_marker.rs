@@ -14,7 +14,7 @@ use crate::log::Log;
 /// The marker's file name in the log's directory.
 pub const REPLAY_MARKER_FILE: &str = "ottla-replay.deleted";
 
-/// What this process knows about a log's marker.
+/// The state of a log's marker, as far as this process knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplayMarker {
     Unknown,

@@ -18,7 +18,7 @@ use ottla_wire::Uuid;
 
 use crate::partition::KnownReplica;
 
-/// What an online log directory has of a partition.
+/// A partition's logs in an online log directory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trace {
     /// The directory's index.
