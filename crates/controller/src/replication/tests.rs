@@ -156,6 +156,13 @@ fn new_topic_has_a_replica_per_broker_unless_someone_has_chosen() {
 }
 
 #[test]
+fn marks_and_minimums_do_not_count_toward_the_size_of_a_request() {
+    let mut fixture = cluster(true, "", &[1, 2, 3]);
+    create(&mut fixture, vec![CreatableTopic { num_partitions: 9999, ..topic("t", -1, None) }]);
+    assert_eq!(shape(&fixture, "t"), (3, Some("2")));
+}
+
+#[test]
 fn topic_is_created_while_a_broker_is_down() {
     let mut fixture = cluster(true, "", &[1, 2]);
     fixture.register(3, 1, -1);

@@ -40,6 +40,8 @@ impl Controller {
         let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
         let is_forbidden = |topic: &CreatableTopic| topic.name == CLUSTER_METADATA;
         let mut records = Vec::new();
+        // As in Kafka, the limit counts the requested records, and not those of automatic replication.
+        let mut requested = 0;
         let mut topics = Vec::new();
         for topic in &request.topics {
             if duplicates.set.contains(topic.name.as_str()) || is_forbidden(topic) {
@@ -48,11 +50,11 @@ impl Controller {
             let created = self.validated_configs(topic).and_then(|configs| {
                 self.create_validated(topic, &configs, rng, &mut mutations, &mut records)
             });
-            topics.push(match created {
-                Ok(result) => result,
-                Err(error) => error_result(&topic.name, error),
-            });
-            if records.len() > RECORDS_PER_REQUEST_MAX {
+            if created.is_ok() {
+                requested += 1 + topic.configs.len() + self.requested_partitions(topic);
+            }
+            topics.push(created.unwrap_or_else(|error| error_result(&topic.name, error)));
+            if requested > RECORDS_PER_REQUEST_MAX {
                 return reject_all(&request, &ApiError::too_many_records());
             }
         }

@@ -89,6 +89,8 @@ impl Controller {
             }
         }
         let mut records = Vec::new();
+        // The marks of automatic replication do not count toward Kafka's limit.
+        let mut marks = Vec::new();
         for (topic_id, name) in chosen {
             let allowed = self.topic_rules.check_deletion(&name).map_err(ApiError::from);
             if let Err(error) = allowed.and_then(|()| self.check_not_mirrored(&name)) {
@@ -110,11 +112,12 @@ impl Controller {
                 topic_id,
                 ..Default::default()
             }));
-            records.extend(Mark::default().change(&self.image, topic_id));
+            marks.extend(Mark::default().change(&self.image, topic_id));
             records.extend(self.forget_mirrored_partitions(topic));
             let name = Some(name);
             responses.push(DeletableTopicResult { name, topic_id, ..Default::default() });
         }
+        records.extend(marks);
         let throttle_time_ms = mutations.throttle_time_ms();
         let response = DeleteTopicsResponse { responses, throttle_time_ms, ..Default::default() };
         ControllerResult::new(records, response)
