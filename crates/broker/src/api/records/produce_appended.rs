@@ -55,6 +55,10 @@ struct UnacknowledgedAppend {
 /// would make a producer without idempotence write them again.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long an append without in-sync followers may wait for its sync, however short the request's
+/// timeout is. In Kafka, that timeout limits only the wait for followers.
+const SYNC_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
 impl UnacknowledgedAppend {
     /// Returns true once the records are as durable as `acks` requires.
     fn is_acknowledged(&mut self, acks: i16) -> Result<bool, ErrorCode> {
@@ -94,7 +98,7 @@ pub(crate) struct PendingProduce {
     response: ProduceResponse,
     unacknowledged: Vec<UnacknowledgedAppend>,
     timeout: Duration,
-    /// Set by the first append that has to wait.
+    /// Set if an append has to wait.
     deadline: Option<Instant>,
     /// The client, if the audit log records the outcome.
     pub(crate) audited_caller: Option<Box<Caller>>,
@@ -148,7 +152,11 @@ impl PendingProduce {
                 // With a single replica and no flush to wait for, the append is usually already
                 // durable.
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
-                    self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
+                    let is_extended = self.timeout < SYNC_TIMEOUT_MIN
+                        && !partition.is_stalled()
+                        && partition.isr().len() == 1;
+                    let timeout = if is_extended { SYNC_TIMEOUT_MIN } else { self.timeout };
+                    self.deadline = self.deadline.max(Some(Instant::now() + timeout));
                     if let Some((batches, position)) = tracked {
                         batches.insert(position);
                     }
