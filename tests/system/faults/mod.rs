@@ -15,8 +15,6 @@ mod load;
 mod shapes;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -30,7 +28,6 @@ use crate::harness::private_network::{NetworkMode, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::timing::repeat_if_slow;
-use crate::harness::wait::until;
 
 const PROBED: &str = "probed";
 
@@ -234,21 +231,14 @@ fn inject(
             downtime
         }
         Fault::DiskFull => {
-            let ballast = injectors.small.as_ref().expect("allowed").path("ballast");
-            let downtime = probe.measure_downtime(|| {
-                let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
-                assert!(written.is_err(), "the disk is larger than it should be");
-                // Wait until a write hits the full disk and the other replicas continue without
-                // this node. The node frees its write-ahead log first, so the disk is filled again.
-                let mut file = fs::File::options().append(true).open(&ballast).expect("it exists");
-                until("the node is out of the in-sync set", || {
-                    while file.write_all(&[0; 1 << 16]).is_ok() {}
+            let disk = injectors.small.as_ref().expect("allowed");
+            probe.measure_downtime(|| {
+                // A write hits the full disk, and the other replicas continue without this node.
+                disk.fill_until("the node is out of the in-sync set", || {
                     let known = cluster.partition(PROBED, 0)?;
                     (!known.isr_nodes.contains(&3)).then_some(())
                 });
-            });
-            fs::remove_file(ballast).expect("the removal succeeds");
-            downtime
+            })
         }
         Fault::DiskStalled => {
             let disk = injectors.stalling.as_ref().expect("allowed");

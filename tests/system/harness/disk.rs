@@ -1,6 +1,7 @@
 //! Faulty disks: one that fills up quickly, and one that stalls.
 
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -78,6 +79,19 @@ impl PrivateDisk {
         let inside = self.directory.join(name);
         let inside = inside.strip_prefix("/").expect("an absolute path");
         PathBuf::from(format!("/proc/{}/root", self.holder.id())).join(inside)
+    }
+
+    /// Keeps the disk full until `condition` holds. It is filled repeatedly, because a node gives
+    /// the space of its write-ahead log back.
+    #[track_caller]
+    pub fn fill_until(&self, what: &str, mut condition: impl FnMut() -> Option<()>) {
+        let path = self.path("ballast");
+        let mut ballast = File::create(&path).expect("the disk has room for a file");
+        until(what, || {
+            while ballast.write_all(&[0; 1 << 16]).is_ok() {}
+            condition()
+        });
+        fs::remove_file(path).expect("the removal succeeds");
     }
 
     /// Blocks all writes until the returned guard is dropped.

@@ -28,7 +28,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The node that has a small dedicated disk, and the size of that disk.
 pub const DISK_NODE: i32 = 3;
-pub const DISK_MEGABYTES: usize = 768;
+const DISK_MEGABYTES: usize = 768;
 
 /// Group IDs that identify each service's packets to the firewall. They follow the nodes' group
 /// IDs.

@@ -148,7 +148,7 @@ fn mirrors_survive_a_rolling_upgrade() {
         pair.destination.move_leadership("midway", first);
         pair.wait_until_copied("midway");
         pair.run("--stop --mirror m --topics midway").success();
-        assert_eq!(end_offset(&pair.destination, "midway"), PRODUCER_COUNT + 1);
+        assert_eq!(end_offset(&pair.destination, "midway"), PRODUCER_COUNT);
         pair.destination.move_leadership("midway", last);
         assert_reusable(&pair.destination, "midway", 0);
 

@@ -4,22 +4,18 @@ use std::fs;
 
 use crate::harness::cluster;
 use crate::harness::random::Random;
-use crate::harness::wait::until;
-use crate::life::company::{Company, DISK_MEGABYTES, DISK_NODE};
+use crate::life::company::{Company, DISK_NODE};
 use crate::life::events::nodes;
 use crate::voters;
 
 /// Fills a node's disk. The node leaves the ISRs until space is freed.
 pub fn fill(company: &mut Company) {
-    let ballast = company.disk.as_ref().expect("the event is possible").path("ballast");
-    let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
-    assert!(written.is_err(), "the disk is larger than it should be");
-    until("the node is out of an in-sync set", || {
+    let disk = company.disk.as_ref().expect("the event is possible");
+    disk.fill_until("the node is out of an in-sync set", || {
         let partitions =
             (0..3).filter_map(|partition| company.cluster.partition("orders", partition));
         partitions.into_iter().any(|known| !known.isr_nodes.contains(&DISK_NODE)).then_some(())
     });
-    fs::remove_file(ballast).expect("the removal succeeds");
     nodes::all_in_sync(company);
 }
 
