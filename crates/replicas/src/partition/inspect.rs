@@ -24,6 +24,8 @@ pub struct ReplicaStatus {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
     pub has_min_isr: bool,
+    /// True if the replica knows of eligible replicas outside the ISR, which stop a leader's commits.
+    pub has_eligible_replicas: bool,
     pub has_isr_proposal: bool,
     /// The replica that the pending proposal adds to the ISR.
     pub joining: Option<NodeId>,
@@ -66,6 +68,7 @@ impl Partition {
             leader_epoch: state.leadership.leader_epoch(),
             partition_epoch: state.leadership.assignment.partition_epoch,
             has_min_isr: state.isr_len() >= state.min_isr(),
+            has_eligible_replicas: state.leadership.assignment.has_eligible_replicas,
             has_isr_proposal: leader.is_some_and(|leader| leader.proposal().is_some()),
             joining: leader.and_then(|leader| leader.joining()),
             offsets: log.offsets(),

@@ -172,7 +172,8 @@ fn check_quorum_superset(
     metadata: &PartitionImage,
 ) -> Result<(), Violation> {
     let status = &replica.status;
-    let can_commit = status.role == ReplicaRole::Leader && status.has_min_isr;
+    let can_commit =
+        status.role == ReplicaRole::Leader && status.has_min_isr && !status.has_eligible_replicas;
     let is_comparable = status.leader_epoch == metadata.leader_epoch
         && status.partition_epoch <= metadata.partition_epoch;
     if can_commit && is_comparable {

@@ -27,6 +27,7 @@ fn replica(role: ReplicaRole, end: i64) -> ReplicaSnapshot {
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(0),
         has_min_isr: true,
+        has_eligible_replicas: false,
         has_isr_proposal: false,
         joining: None,
         offsets: Offsets { log_start: 0, high_watermark: end, last_stable: end, log_end: end },
