@@ -80,7 +80,7 @@ pub fn create_synced(
     })
 }
 
-/// Adds `flush.messages=1` to an existing topic that has no value of its own. A failure is only
+/// Adds `flush.messages=1` to an existing topic that does not override it. A failure is only
 /// logged, because the service works without the setting.
 pub fn request_sync<'a>(admin: &'a Admin, topic: &'a str) -> BoxFuture<'a, ()> {
     Box::pin(async move {

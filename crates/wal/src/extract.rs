@@ -1,4 +1,4 @@
-//! Copies some logs' entries from a recovered write-ahead log (WAL) into a WAL of their own.
+//! Copies some logs' entries from a recovered write-ahead log (WAL) into a separate WAL.
 //!
 //! The WAL may hold the only copy of the latest records of a log that cannot be opened. Once they
 //! are in that log's directory, the WAL is free for the other logs.
