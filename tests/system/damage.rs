@@ -11,6 +11,7 @@ use ottla_wire::records::BatchViews;
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup, durability};
 use crate::harness::random::Random;
+use crate::harness::wait::until_true;
 
 const COUNT: usize = 400;
 
@@ -41,14 +42,26 @@ impl DamagedLog {
             .produce("whole", &[b"untouched"])
             .expect("the server responds")
             .expect("the write succeeds");
+        let damaged = DamagedLog { setup, values };
         if clean_shutdown {
             drop(node.stop())
         } else {
-            node.kill()
+            damaged.kill_after(node, &damaged.values[COUNT - 1])
         }
-        let damaged = DamagedLog { setup, values };
         damaged.files(".log").iter().for_each(|path| cut_to_records(path));
         damaged
+    }
+
+    /// Kills the node once its write-ahead log, if it has one, contains `value`. A flush of the
+    /// segment can acknowledge a record earlier.
+    fn kill_after(&self, node: Node, value: &[u8]) {
+        if durability() != "os" {
+            until_true("the write-ahead log has the record", || {
+                let wal = fs::read(self.setup.data.join("ottla-journal-0")).unwrap_or_default();
+                wal.windows(value.len()).any(|bytes| bytes == value)
+            });
+        }
+        node.kill();
     }
 
     fn directory(&self) -> PathBuf {
@@ -148,7 +161,7 @@ fn only_a_torn_last_batch_is_truncated() {
                 "records restored from the write-ahead log partition=spoiled-0 batches=1 ",
             );
         }
-        node.kill();
+        damaged.kill_after(node, b"next");
         // Also tear the batch that replaced the torn one.
         let last = damaged.files(".log").pop().expect("a segment");
         cut_to_records(&last);
@@ -164,7 +177,7 @@ fn garbage_after_the_last_batch_is_truncated() {
     let last = damaged.files(".log").pop().expect("a segment");
     let length = fs::metadata(&last).expect("a file").len();
     append(&last, &random.bytes(5_000));
-    damaged.restarts_with(COUNT).kill();
+    damaged.kill_after(damaged.restarts_with(COUNT), b"next");
     // A journaling file system leaves zeros if it persisted the length but not the contents.
     overwrite(&last, length, &[0; 100_000]);
     OpenOptions::new()
