@@ -14,10 +14,10 @@ use ottla_mirror::command::Command;
 use ottla_security::Principal;
 use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_time::MonotonicMillis;
-use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseBody};
+use ottla_wire::{TopicIdPartition, Uuid};
 
-use crate::access::without_requester_before_v3;
+use crate::access::{AclIndex, without_requester_before_v3};
 use crate::brokers::sessions::{SessionUpdate, Sessions};
 use crate::index::PartitionIndex;
 use crate::mutation_quota::{MutationQuota, Mutations};
@@ -80,6 +80,7 @@ pub struct Controller {
     pub(crate) settings: Settings,
     pub(crate) image: MetadataImage,
     pub(crate) index: PartitionIndex,
+    pub(crate) acl_index: AclIndex,
     /// The rules in `image` and `settings`, parsed once per change.
     pub(crate) topic_rules: TopicRules,
     pub(crate) sessions: Sessions,
@@ -116,6 +117,7 @@ impl Controller {
             topic_rules: topic_rules(&settings, &image),
             settings,
             index: PartitionIndex::from_image(&image),
+            acl_index: AclIndex::from_image(&image),
             sessions: Sessions::default(),
             registered_at: image.brokers.keys().map(|id| (*id, image.provenance.offset)).collect(),
             leadership_changed_at: BTreeMap::new(),
@@ -220,7 +222,7 @@ impl Controller {
         })
     }
 
-    /// Applies a record to the image and the index.
+    /// Applies a record to the image and the indexes.
     fn apply_record(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ApplyError> {
         use MetadataRecord as R;
         match record {
@@ -261,6 +263,8 @@ impl Controller {
                 self.topic_rules = topic_rules(&self.settings, &self.image);
                 return Ok(());
             }
+            R::AccessControlEntry(entry) => return self.apply_acl_record(entry.id, record),
+            R::RemoveAccessControlEntry(entry) => return self.apply_acl_record(entry.id, record),
             R::Topic(created) => {
                 self.image.apply(record)?;
                 let topic: Option<&TopicImage> =
@@ -273,6 +277,18 @@ impl Controller {
             _ => {}
         }
         self.image.apply(record)
+    }
+
+    fn apply_acl_record(&mut self, id: Uuid, record: &MetadataRecord) -> Result<(), ApplyError> {
+        let old = self.image.security.acls.get(&id).cloned();
+        self.image.apply(record)?;
+        if let Some(old) = old {
+            self.acl_index.remove(&old);
+        }
+        if let Some(new) = self.image.security.acls.get(&id) {
+            self.acl_index.insert(new);
+        }
+        Ok(())
     }
 
     fn apply_partition_record(
@@ -379,6 +395,7 @@ impl Machine for Controller {
             MetadataRecord::AbortTransaction(_) => {
                 if let Some(image) = self.before_transaction.take() {
                     self.index = PartitionIndex::from_image(&image);
+                    self.acl_index = AclIndex::from_image(&image);
                     self.topic_rules = topic_rules(&self.settings, &image);
                     self.image = image;
                 }
@@ -413,6 +430,9 @@ impl Machine for Controller {
         let expected = PartitionIndex::from_image(&self.image);
         if self.index != expected {
             return Err(format!("the partition index is {:?}, expected {expected:?}", self.index));
+        }
+        if self.acl_index != AclIndex::from_image(&self.image) {
+            return Err("the ACL index differs from the ACLs in the image".to_owned());
         }
         self.image_before_transaction().unwrap_or(&self.image).check_consistency()
     }

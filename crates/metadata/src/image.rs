@@ -7,6 +7,7 @@ mod broker;
 mod config;
 mod consistency;
 mod machines;
+mod origin;
 mod partition;
 mod security;
 mod snapshot;
@@ -28,7 +29,7 @@ pub use broker::{BrokerImage, Endpoint, VersionRange};
 pub use config::{ConfigResource, Configs, ResourceType};
 pub use machines::machine_feature;
 pub use partition::{LeaderRecovery, NO_LEADER, PartitionImage, directory};
-pub use security::{AclChanges, QuotaEntity, Security};
+pub use security::{AclChanges, QuotaEntity, QuotaTracker, Security};
 pub(crate) use topic::diff_key;
 pub use topic::{TopicImage, Topics};
 

@@ -1,9 +1,10 @@
 //! Enforces one type of quota, tracking usage per client.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ottla_metadata::MetadataImage;
-use ottla_security::quota::{ClientQuotas, ClientReport, Limits, QuotaKey};
+use ottla_metadata::image::QuotaEntity;
+use ottla_security::quota::{ClientQuotas, ClientReport, QuotaKey};
 use ottla_time::MonotonicTime;
 use parking_lot::Mutex;
 
@@ -24,14 +25,12 @@ impl ClientQuota {
         Self { key, is_set: AtomicBool::new(false), clients: Mutex::new(clients) }
     }
 
-    pub(super) fn publish(&self, image: &MetadataImage) {
-        let limits = Limits::new(
-            self.key,
-            image.security.client_quotas.iter().map(|(entity, values)| (entity, values.as_ref())),
-        );
-        let is_set = !limits.is_empty();
-        self.clients.lock().set_limits(limits);
-        self.is_set.store(is_set, Ordering::Relaxed);
+    /// Applies an entity's current quotas.
+    pub(super) fn update(&self, entity: &QuotaEntity, values: &BTreeMap<String, f64>) {
+        let mut clients = self.clients.lock();
+        let limits = clients.limits_mut();
+        limits.update(self.key, entity, values);
+        self.is_set.store(!limits.is_empty(), Ordering::Relaxed);
     }
 
     /// Returns true if any client has a quota of this type. Check this before recording usage.

@@ -13,8 +13,10 @@ use std::time::Duration;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::{QUOTA_WINDOW_NUM, QUOTA_WINDOW_SIZE_SECONDS};
 use ottla_metadata::config::{BrokerSetting, BrokerValues};
+use ottla_metadata::image::QuotaTracker;
 use ottla_security::quota::{ClientQuotas, QuotaKey, Windows};
 use ottla_wire::ApiKey;
+use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::metrics::requests::Phase;
@@ -29,6 +31,7 @@ pub(crate) struct Quotas {
     pub produced_bytes: ClientQuota,
     pub fetched_bytes: ClientQuota,
     pub request_time: ClientQuota,
+    published: Mutex<QuotaTracker>,
 }
 
 impl Quotas {
@@ -44,13 +47,17 @@ impl Quotas {
                 QuotaKey::RequestPercentage,
                 ClientQuotas::of_time(windows),
             ),
+            published: Mutex::default(),
         }
     }
 
     /// Applies the quotas in the cluster metadata.
     pub fn publish(&self, image: &MetadataImage) {
-        for quota in [&self.produced_bytes, &self.fetched_bytes, &self.request_time] {
-            quota.publish(image);
+        let changes = self.published.lock().advance(&image.security);
+        for (entity, values) in &changes {
+            for quota in [&self.produced_bytes, &self.fetched_bytes, &self.request_time] {
+                quota.update(entity, values);
+            }
         }
     }
 }

@@ -45,13 +45,7 @@ impl Controller {
         if request.creations.iter().any(is_filter) {
             return all(&ApiError::without_message(ErrorCode::UnknownServerError));
         }
-        let mut known: BTreeSet<Acl> = self
-            .image
-            .security
-            .acls
-            .values()
-            .filter_map(|record| Acl::from_record(record))
-            .collect();
+        let mut created = BTreeSet::new();
         let mut records = Vec::new();
         let mut responses = Vec::new();
         let mut existing = BTreeSet::new();
@@ -59,19 +53,26 @@ impl Controller {
             let entry = validate_creation(creation, self.metadata_version());
             responses.push(result(entry.as_ref().map(|_| ()).map_err(Clone::clone)));
             let Ok(entry) = entry else { continue };
-            if known.insert(entry.clone()) {
+            let ids = self.acl_ids(&entry);
+            if ids.is_empty() && created.insert(entry.clone()) {
                 records.push(MetadataRecord::AccessControlEntry(
                     entry.to_record(self.new_acl_id(rng)),
                 ));
-            } else {
-                existing.insert(entry);
             }
+            existing.extend(ids);
         }
         records.extend(self.keep_acls(&existing));
         if records.len() > RECORDS_PER_REQUEST_MAX {
             return all(&ApiError::too_many_records());
         }
         ControllerResult::new(records, results(responses))
+    }
+
+    /// Returns the IDs under which an ACL exists.
+    fn acl_ids(&self, acl: &Acl) -> Vec<Uuid> {
+        let mut ids = self.acl_index.starting_with(&[&acl.name, &acl.principal, &acl.host]);
+        ids.retain(|id| Acl::from_record(&self.image.security.acls[id]).as_ref() == Some(acl));
+        ids
     }
 
     pub(crate) fn new_acl_id(&self, rng: &mut SeededRng) -> Uuid {
@@ -114,8 +115,9 @@ impl Controller {
         let matches = |record: &AccessControlEntryRecord| {
             Acl::from_record(record).is_some_and(|acl| filter.matches(&acl))
         };
-        let found: Vec<_> =
-            self.image.security.acls.values().filter(|record| matches(record)).collect();
+        let candidates = self.acl_index.candidates(&filter);
+        let candidates = candidates.iter().map(|id| &self.image.security.acls[id]);
+        let found: Vec<_> = candidates.filter(|record| matches(record)).collect();
         let new = found.iter().filter(|record| !deleted.contains(&record.id)).count();
         if deleted.len() + new > RECORDS_PER_REQUEST_MAX {
             return Err(ApiError::too_many_records());

@@ -1,5 +1,6 @@
 //! Access control: ACLs, SCRAM credentials, client quotas and delegation tokens.
 
+mod acl_index;
 mod acls;
 mod client_quotas;
 mod delegation_tokens;
@@ -8,6 +9,7 @@ mod scram;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use acl_index::AclIndex;
 pub(crate) use acls::validate_creation;
 pub(crate) use delegation_tokens::without_requester_before_v3;
 use ottla_metadata::MetadataVersion;

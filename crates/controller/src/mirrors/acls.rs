@@ -125,15 +125,12 @@ impl Controller {
     }
 
     /// Makes any copies of these ACLs this cluster's own, because a client has created them here.
-    pub(crate) fn keep_acls(&self, acls: &BTreeSet<Acl>) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        for (id, owners) in self.acl_owners() {
-            let copy = self.image.security.acls.get(&id).and_then(|copy| Acl::from_record(copy));
-            if copy.is_some_and(|copy| acls.contains(&copy)) {
-                records.extend(owners.iter().map(|owner| CopiedAcl::removal(&scoped(owner, id))));
-            }
-        }
-        records
+    pub(crate) fn keep_acls(&self, ids: &BTreeSet<Uuid>) -> Vec<MetadataRecord> {
+        let mirrors = Mirror::all(&self.image);
+        let entries =
+            ids.iter().flat_map(|id| mirrors.iter().map(move |(mirror, _)| scoped(mirror, id)));
+        let copies = entries.filter(|entry| CopiedAcl::get(&self.image, entry).is_some());
+        copies.map(|entry| CopiedAcl::removal(&entry)).collect()
     }
 
     /// Returns `None` if a denial is invalid, because the grants would allow too much without it.

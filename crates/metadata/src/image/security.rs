@@ -32,6 +32,27 @@ pub struct AclChanges<'a> {
     pub added: Vec<&'a AccessControlEntryRecord>,
 }
 
+/// Follows the client quotas from image to image, so that a table of limits can be updated at a cost
+/// that depends only on the size of the change.
+#[derive(Debug, Default)]
+pub struct QuotaTracker {
+    known: OrdMap<QuotaEntity, Arc<BTreeMap<String, f64>>>,
+}
+
+impl QuotaTracker {
+    /// Returns the entities that have changed since the previous call, with their current quotas.
+    pub fn advance(&mut self, next: &Security) -> Vec<(QuotaEntity, Arc<BTreeMap<String, f64>>)> {
+        let known = std::mem::replace(&mut self.known, next.client_quotas.clone());
+        let changes = known.diff(&next.client_quotas).map(|item| match item {
+            DiffItem::Add(entity, values) | DiffItem::Update { new: (entity, values), .. } => {
+                (entity.clone(), Arc::clone(values))
+            }
+            DiffItem::Remove(entity, _) => (entity.clone(), Arc::default()),
+        });
+        changes.collect()
+    }
+}
+
 impl Security {
     /// Returns the ACL changes between this image and `next`.
     #[must_use]

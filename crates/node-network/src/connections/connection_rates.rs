@@ -2,7 +2,7 @@
 //!
 //! When no limit is set, the check costs one relaxed atomic load per connection.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,6 +11,7 @@ use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::broker::{
     MAX_CONNECTION_CREATION_RATE, QUOTA_WINDOW_NUM, QUOTA_WINDOW_SIZE_SECONDS,
 };
+use ottla_metadata::image::QuotaTracker;
 use ottla_security::quota::limits::{CONNECTION_CREATION_RATE, IP};
 use ottla_security::quota::{self, Decision, Windows};
 use parking_lot::Mutex;
@@ -24,6 +25,7 @@ use super::limits::ListenerNames;
 pub(crate) struct ConnectionRates {
     is_set: AtomicBool,
     state: Mutex<State>,
+    hosts: Mutex<HostQuotas>,
     /// The reference point for elapsed time.
     origin: Instant,
 }
@@ -35,10 +37,45 @@ struct State {
     inter_broker: Option<String>,
     rates: quota::ConnectionRates,
     has_node_limits: bool,
-    has_address_limits: bool,
     throttle_times: HashMap<String, ThrottleTimes>,
-    /// Addresses of hosts with a quota.
-    hosts: HashMap<String, Vec<IpAddr>>,
+}
+
+/// The hosts that have a quota.
+#[derive(Debug, Default)]
+struct HostQuotas {
+    published: QuotaTracker,
+    addresses: HashMap<String, Vec<IpAddr>>,
+    /// The limits of the hosts that resolve to each address. The last one applies.
+    limits: HashMap<IpAddr, BTreeMap<String, f64>>,
+}
+
+impl HostQuotas {
+    /// Sets or removes a host's quota, and returns the resulting limit of each of its addresses.
+    fn update(
+        &mut self,
+        host: &str,
+        limit: Option<f64>,
+        network: &dyn HostNetwork,
+    ) -> Vec<(Option<IpAddr>, Option<f64>)> {
+        let known = self.addresses.remove(host);
+        let addresses = known.or_else(|| limit.map(|_| resolve(host, network))).unwrap_or_default();
+        let mut changes = Vec::new();
+        for address in addresses.iter().map(IpAddr::to_canonical) {
+            let limits = self.limits.entry(address).or_default();
+            match limit {
+                Some(limit) => limits.insert(host.to_owned(), limit),
+                None => limits.remove(host),
+            };
+            changes.push((Some(address), limits.values().next_back().copied()));
+            if limits.is_empty() {
+                self.limits.remove(&address);
+            }
+        }
+        if limit.is_some() {
+            self.addresses.insert(host.to_owned(), addresses);
+        }
+        changes
+    }
 }
 
 /// Total connection throttle time for a listener.
@@ -93,12 +130,15 @@ impl ConnectionRates {
             inter_broker: names.inter_broker.clone(),
             rates: quota::ConnectionRates::new(limits.windows),
             has_node_limits: false,
-            has_address_limits: false,
             throttle_times: HashMap::new(),
-            hosts: HashMap::new(),
         };
         let is_set = AtomicBool::new(false);
-        let rates = Self { is_set, state: Mutex::new(state), origin: Instant::now() };
+        let rates = Self {
+            is_set,
+            state: Mutex::new(state),
+            hosts: Mutex::default(),
+            origin: Instant::now(),
+        };
         rates.set(&limits);
         rates
     }
@@ -146,31 +186,25 @@ impl ConnectionRates {
 
     /// Applies the per-IP quotas. Resolves any new hostnames, which may block.
     pub fn publish(&self, image: &MetadataImage, network: &dyn HostNetwork) {
-        let mut known = std::mem::take(&mut self.state.lock().hosts);
-        let mut default = None;
-        let mut limits = Vec::new();
-        let mut hosts = HashMap::new();
-        for (entity, values) in &image.security.client_quotas {
-            let Some(limit) = values.get(CONNECTION_CREATION_RATE).copied() else { continue };
+        let mut hosts = self.hosts.lock();
+        let mut changes = Vec::new();
+        for (entity, values) in hosts.published.advance(&image.security) {
+            let limit = values.get(CONNECTION_CREATION_RATE).copied();
             match entity.get(IP) {
-                Some(Some(host)) => {
-                    let addresses = known.remove(host).unwrap_or_else(|| resolve(host, network));
-                    limits.extend(addresses.iter().map(|address| (*address, limit)));
-                    hosts.insert(host.clone(), addresses);
-                }
-                Some(None) => default = Some(limit),
+                Some(Some(host)) => changes.extend(hosts.update(host, limit, network)),
+                Some(None) => changes.push((None, limit)),
                 None => {}
             }
         }
         let mut state = self.state.lock();
-        state.hosts = hosts;
-        state.has_address_limits = default.is_some() || !limits.is_empty();
-        state.rates.set_address_limits(default, limits);
+        for (address, limit) in changes {
+            state.rates.set_address_limit(address, limit);
+        }
         self.update_is_set(&state);
     }
 
     fn update_is_set(&self, state: &State) {
-        let is_set = state.has_node_limits || state.has_address_limits;
+        let is_set = state.has_node_limits || state.rates.has_address_limits();
         self.is_set.store(is_set, Ordering::Relaxed);
     }
 }

@@ -12,26 +12,18 @@ use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     CONTROLLER_QUOTA_WINDOW_NUM, CONTROLLER_QUOTA_WINDOW_SIZE_SECONDS,
 };
-use ottla_metadata::image::Security;
+use ottla_metadata::image::QuotaTracker;
 use ottla_security::Principal;
-use ottla_security::quota::{Limits, MutationQuotas, QuotaKey, Windows};
+use ottla_security::quota::{MutationQuotas, QuotaKey, Windows};
 use ottla_wire::ApiKey;
 use ottla_world::SteadyClock;
 
 /// The quotas for all clients.
 pub(crate) struct ControllerMutationQuotas {
     clients: Arc<Mutex<MutationQuotas>>,
-    limits: Mutex<KnownLimits>,
+    loaded: Mutex<QuotaTracker>,
     /// The clock that the controller uses.
     clock: SteadyClock,
-}
-
-/// The most recently loaded quota configuration.
-#[derive(Default)]
-struct KnownLimits {
-    security: Security,
-    /// True if any client has a mutation quota.
-    is_set: bool,
 }
 
 impl ControllerMutationQuotas {
@@ -43,7 +35,7 @@ impl ControllerMutationQuotas {
         };
         Self {
             clients: Arc::new(Mutex::new(MutationQuotas::new(windows))),
-            limits: Mutex::default(),
+            loaded: Mutex::default(),
             clock,
         }
     }
@@ -81,17 +73,15 @@ impl ControllerMutationQuotas {
         MutationQuota::new(Arc::clone(&self.clients), principal.name(), requester.client_id)
     }
 
-    /// Reloads the quotas from the image if they have changed, and returns true if any quota is
-    /// set.
+    /// Loads the quotas that have changed in the image, and returns true if any quota is set.
     fn is_set(&self, image: &MetadataImage) -> bool {
-        let quotas = &image.security.client_quotas;
-        let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
-        if !known.security.client_quotas.ptr_eq(quotas) {
-            let quotas = quotas.iter().map(|(entity, values)| (entity, values.as_ref()));
-            let limits = Limits::new(QuotaKey::ControllerMutationRate, quotas);
-            *known = KnownLimits { security: image.security.clone(), is_set: !limits.is_empty() };
-            self.clients.lock().unwrap_or_else(PoisonError::into_inner).set_limits(limits);
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let changes = loaded.advance(&image.security);
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let limits = clients.limits_mut();
+        for (entity, values) in &changes {
+            limits.update(QuotaKey::ControllerMutationRate, entity, values);
         }
-        known.is_set
+        !limits.is_empty()
     }
 }

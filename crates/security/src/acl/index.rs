@@ -6,6 +6,7 @@
 //! unchanged data.
 
 use core::net::IpAddr;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
@@ -18,8 +19,8 @@ use super::identity::Identity;
 use super::{WILDCARD, WILDCARD_PRINCIPAL};
 use crate::groups::GROUP_PREFIX;
 
-/// A pattern's entries, sorted by principal.
-type Entries = Arc<Vec<IndexedAcl>>;
+/// A pattern's sorted entries by principal. A change copies only the entries of one principal.
+pub(super) type Entries = OrdMap<Arc<str>, Arc<Vec<IndexedAcl>>>;
 
 /// An ACL with its parsed host.
 #[derive(Clone, Debug)]
@@ -60,7 +61,8 @@ impl AclIndex {
         let entry = IndexedAcl { acl: Arc::new(acl), host };
         let patterns = &mut self.by_type[slot(entry.acl.resource)];
         let mut entries = patterns.entries(&entry.acl).cloned().unwrap_or_default();
-        let own = Arc::make_mut(&mut entries);
+        let own = Arc::make_mut(entries.entry(Arc::clone(&entry.acl.principal)).or_default());
+        own.reserve_exact(1);
         own.insert(own.partition_point(|other| *other.acl < *entry.acl), entry.clone());
         patterns.set(&entry.acl, entries);
     }
@@ -69,10 +71,13 @@ impl AclIndex {
     pub(super) fn remove(&mut self, acl: &Acl) {
         let patterns = &mut self.by_type[slot(acl.resource)];
         let Some(mut entries) = patterns.entries(acl).cloned() else { return };
-        if let Ok(position) = entries.binary_search_by(|entry| (*entry.acl).cmp(acl)) {
-            Arc::make_mut(&mut entries).remove(position);
-            patterns.set(acl, entries);
+        let Some(own) = entries.get_mut(&acl.principal) else { return };
+        let Ok(position) = own.binary_search_by(|entry| (*entry.acl).cmp(acl)) else { return };
+        Arc::make_mut(own).remove(position);
+        if own.is_empty() {
+            entries.remove(&acl.principal);
         }
+        patterns.set(acl, entries);
     }
 
     /// Returns all ACLs.
@@ -86,7 +91,8 @@ impl AclIndex {
         let named = patterns.literal.values().chain(patterns.prefixed.values());
         std::iter::once(&patterns.wildcard)
             .chain(named)
-            .flat_map(|entries| entries.iter().map(|entry| &entry.acl))
+            .flat_map(Entries::values)
+            .flat_map(|own| own.iter().map(|entry| &entry.acl))
     }
 
     /// Returns the entries for each pattern that matches the resource.
@@ -94,10 +100,10 @@ impl AclIndex {
         &'a self,
         resource: ResourceType,
         name: &'a str,
-    ) -> impl Iterator<Item = &'a [IndexedAcl]> {
+    ) -> impl Iterator<Item = &'a Entries> {
         let patterns = &self.by_type[slot(resource)];
-        let literal = patterns.literal.get(name).map(|entries| entries.as_slice());
-        let wildcard = Some(patterns.wildcard.as_slice()).filter(|entries| !entries.is_empty());
+        let literal = patterns.literal.get(name);
+        let wildcard = Some(&patterns.wildcard).filter(|entries| !entries.is_empty());
         let prefixes = Prefixes { patterns: &patterns.prefixed, rest: Some(name) };
         literal.into_iter().chain(wildcard).chain(prefixes)
     }
@@ -127,20 +133,18 @@ impl Patterns {
 /// Filters a pattern's entries to those that match `address` and the caller's principal, one of its
 /// groups or the wildcard principal.
 pub(super) fn matching<'a>(
-    entries: &'a [IndexedAcl],
+    entries: &'a Entries,
     caller: Identity<'a>,
     address: IpAddr,
 ) -> impl Iterator<Item = &'a IndexedAcl> {
-    // Within a pattern, entries are sorted by principal first.
-    let starting_at = move |principal: &str| {
-        entries[entries.partition_point(|entry| &*entry.acl.principal < principal)..].iter()
-    };
-    let for_principal = move |principal: &'a str| {
-        starting_at(principal).take_while(move |entry| &*entry.acl.principal == principal)
+    let for_principal = move |principal: &str| {
+        entries.get(principal).map(|own| own.as_slice()).unwrap_or_default().iter()
     };
     let for_groups = (!caller.groups.is_none()).then(|| {
-        starting_at(GROUP_PREFIX)
-            .take_while(|entry| entry.acl.principal.starts_with(GROUP_PREFIX))
+        entries
+            .range::<_, str>((Bound::Included(GROUP_PREFIX), Bound::Unbounded))
+            .take_while(|(principal, _)| principal.starts_with(GROUP_PREFIX))
+            .flat_map(|(_, own)| own.iter())
             .filter(move |entry| caller.is_covered_as_member_by(&entry.acl))
     });
     let principal = caller.principal;
@@ -159,9 +163,9 @@ struct Prefixes<'a> {
 }
 
 impl<'a> Iterator for Prefixes<'a> {
-    type Item = &'a [IndexedAcl];
+    type Item = &'a Entries;
 
-    fn next(&mut self) -> Option<&'a [IndexedAcl]> {
+    fn next(&mut self) -> Option<&'a Entries> {
         while let Some(rest) = self.rest.take().filter(|rest| !rest.is_empty()) {
             let (prefix, entries) = self.patterns.get_prev(rest)?;
             let bytes = rest.bytes().zip(prefix.bytes());

@@ -117,6 +117,11 @@ impl ClientQuotas {
         self.limits = limits;
     }
 
+    /// Returns the limits, to update those of single entities.
+    pub fn limits_mut(&mut self) -> &mut Limits {
+        &mut self.limits
+    }
+
     /// Records a value and returns the throttle time in milliseconds.
     pub fn record(&mut self, user: &str, client_id: &str, value: f64, now_ms: i64) -> i64 {
         let windows = self.windows;
@@ -196,6 +201,11 @@ impl MutationQuotas {
     /// Replaces the limits and keeps the buckets.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
+    }
+
+    /// Returns the limits, to update those of single entities.
+    pub fn limits_mut(&mut self) -> &mut Limits {
+        &mut self.limits
     }
 
     /// Consumes tokens for created or deleted partitions.

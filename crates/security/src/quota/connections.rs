@@ -81,6 +81,22 @@ impl ConnectionRates {
             limits.into_iter().map(|(address, limit)| (address.to_canonical(), limit)).collect();
     }
 
+    /// Sets or removes the `connection_creation_rate` quota of one address, or the default quota if
+    /// `address` is `None`.
+    pub fn set_address_limit(&mut self, address: Option<IpAddr>, limit: Option<f64>) {
+        match (address.map(|address| address.to_canonical()), limit) {
+            (None, _) => self.address_default = limit,
+            (Some(address), Some(limit)) => drop(self.address_limits.insert(address, limit)),
+            (Some(address), None) => drop(self.address_limits.remove(&address)),
+        }
+    }
+
+    /// Returns whether any address has a quota.
+    #[must_use]
+    pub fn has_address_limits(&self) -> bool {
+        self.address_default.is_some() || !self.address_limits.is_empty()
+    }
+
     /// Records a new connection and decides how to handle it. `is_inter_broker` exempts the
     /// connection from the broker-wide limit. Set it for the inter-broker listener if there are
     /// other listeners.

@@ -78,34 +78,38 @@ impl Limits {
     ) -> Self {
         let mut limits = Self::default();
         for (entity, values) in quotas {
-            if let Some(limit) = values.get(key.name()) {
-                limits.insert(entity.get(USER), entity.get(CLIENT_ID), *limit);
-            }
+            limits.update(key, entity, values);
         }
         limits
     }
 
-    fn insert(
+    /// Sets an entity's limit for `key` from its current quotas, or removes it if they have none.
+    pub fn update(
         &mut self,
-        user: Option<&Option<String>>,
-        client: Option<&Option<String>>,
-        limit: f64,
+        key: QuotaKey,
+        entity: &BTreeMap<String, Option<String>>,
+        values: &BTreeMap<String, f64>,
     ) {
-        match (user, client) {
+        let limit = values.get(key.name()).copied();
+        let set = |limits: &mut ByName<f64>, name: &String| match limit {
+            Some(limit) => drop(limits.insert(name.clone(), limit)),
+            None => drop(limits.remove(name)),
+        };
+        match (entity.get(USER), entity.get(CLIENT_ID)) {
             (Some(Some(user)), Some(Some(client))) => {
-                self.pairs.entry(user.clone()).or_default().insert(client.clone(), limit);
+                let clients = self.pairs.entry(user.clone()).or_default();
+                set(clients, client);
+                if clients.is_empty() {
+                    self.pairs.remove(user);
+                }
             }
-            (Some(Some(user)), Some(None)) => {
-                self.user_with_default_client.insert(user.clone(), limit);
-            }
-            (Some(Some(user)), None) => drop(self.users.insert(user.clone(), limit)),
-            (Some(None), Some(Some(client))) => {
-                self.default_user_with_client.insert(client.clone(), limit);
-            }
-            (Some(None), Some(None)) => self.default_pair = Some(limit),
-            (Some(None), None) => self.default_user = Some(limit),
-            (None, Some(Some(client))) => drop(self.clients.insert(client.clone(), limit)),
-            (None, Some(None)) => self.default_client = Some(limit),
+            (Some(Some(user)), Some(None)) => set(&mut self.user_with_default_client, user),
+            (Some(Some(user)), None) => set(&mut self.users, user),
+            (Some(None), Some(Some(client))) => set(&mut self.default_user_with_client, client),
+            (Some(None), Some(None)) => self.default_pair = limit,
+            (Some(None), None) => self.default_user = limit,
+            (None, Some(Some(client))) => set(&mut self.clients, client),
+            (None, Some(None)) => self.default_client = limit,
             (None, None) => {}
         }
     }
@@ -163,7 +167,7 @@ mod tests {
 
     #[test]
     fn quota_precedence_matches_kafka() {
-        let mut quotas: Vec<(Entity, BTreeMap<String, f64>)> = [
+        let quotas: Vec<(Entity, BTreeMap<String, f64>)> = [
             entity(Some(Some("u")), Some(Some("c"))),
             entity(Some(Some("u")), Some(None)),
             entity(Some(Some("u")), None),
@@ -182,16 +186,17 @@ mod tests {
         let pair = Scope::UserAndClient;
         let user = Scope::User;
         let client = Scope::Client;
-        for scope in [pair, pair, user, pair, pair, user, client, client] {
-            let all = || quotas.iter().map(|(entity, values)| (entity, values));
-            let limits = Limits::new(QuotaKey::ProducerByteRate, all());
-            let level = 9.0 - quotas.len() as f64;
-            assert_eq!(limits.find("u", "c"), Some((scope, level)));
+        let all = || quotas.iter().map(|(entity, values)| (entity, values));
+        assert!(Limits::new(QuotaKey::ConsumerByteRate, all()).is_empty());
+        let mut limits = Limits::new(QuotaKey::ProducerByteRate, all());
+        let scopes = [pair, pair, user, pair, pair, user, client, client];
+        for ((entity, values), scope) in all().zip(scopes) {
+            assert_eq!(limits.find("u", "c"), Some((scope, values["producer_byte_rate"])));
             assert!(!limits.is_empty());
-            assert!(Limits::new(QuotaKey::ConsumerByteRate, all()).is_empty());
-            quotas.remove(0);
+            limits.update(QuotaKey::ProducerByteRate, entity, &BTreeMap::new());
         }
-        assert_eq!(Limits::default().find("u", "c"), None);
+        assert!(limits.is_empty());
+        assert_eq!(limits.find("u", "c"), None);
     }
 
     #[test]
