@@ -12,7 +12,7 @@ use ottla_settings::{Invalid, Value};
 
 use crate::config::broker::{
     OTTLA_TOPIC_NAME_PATTERN, OTTLA_TOPIC_PARTITIONS_MAX, OTTLA_TOPIC_PROTECTED,
-    OTTLA_TOPIC_REPLICATION_FACTOR_MIN,
+    OTTLA_TOPIC_REPLICATION_FACTOR_MIN, OTTLA_TOPIC_SERVICES_PROTECTED,
 };
 use crate::config::tiering::SEGMENTS_TOPIC;
 use crate::config::{BrokerSetting, Layers, Values};
@@ -40,6 +40,15 @@ pub const SERVICE_TOPICS: [&str; 5] = [
     "connect-status",
 ];
 
+/// Returns true for the [`SERVICE_TOPICS`], and for the state topics of a SQL server with any
+/// service ID.
+fn holds_service_state(topic: &str) -> bool {
+    let sql_suffixes = ["_command_topic", "_inferred_columns"];
+    SERVICE_TOPICS.contains(&topic)
+        || (topic.starts_with("_confluent-ksql-")
+            && sql_suffixes.iter().any(|suffix| topic.ends_with(suffix)))
+}
+
 /// A broken rule. The message names the rule's setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -52,6 +61,8 @@ pub struct TopicRules {
     partitions_max: TopicRule<usize>,
     protected: TopicRule<Vec<Pattern>>,
     replication_factor_min: TopicRule<usize>,
+    /// On if the protection, which is the default, has been lifted.
+    services_deletable: TopicRule<()>,
 }
 
 #[derive(Clone, Debug)]
@@ -94,6 +105,9 @@ impl TopicRules {
                 OTTLA_TOPIC_REPLICATION_FACTOR_MIN,
                 limit,
             ),
+            services_deletable: TopicRule::read(layers, OTTLA_TOPIC_SERVICES_PROTECTED, |value| {
+                matches!(value, Value::Boolean(false)).then_some(())
+            }),
         }
     }
 
@@ -151,13 +165,20 @@ impl TopicRules {
     /// Fails if the topic is protected.
     pub fn check_deletion(&self, topic: &str) -> Result<(), RuleViolation> {
         let mut patterns = self.protected.for_topic(topic)?.into_iter().flatten();
-        match patterns.find(|pattern| pattern.regex.is_match(topic)) {
-            Some(Pattern { text, .. }) => Err(RuleViolation(format!(
+        if let Some(Pattern { text, .. }) = patterns.find(|pattern| pattern.regex.is_match(topic)) {
+            return Err(RuleViolation(format!(
                 "Topic '{topic}' cannot be deleted, because it matches '{text}' in \
                  {OTTLA_TOPIC_PROTECTED}"
-            ))),
-            None => Ok(()),
+            )));
         }
+        if holds_service_state(topic) && self.services_deletable.for_topic(topic)?.is_none() {
+            return Err(RuleViolation(format!(
+                "Topic '{topic}' cannot be deleted, because it holds the state of a service. To \
+                 delete that state, first set {OTTLA_TOPIC_SERVICES_PROTECTED}=false as a \
+                 cluster-wide default"
+            )));
+        }
+        Ok(())
     }
 }
 

@@ -73,3 +73,21 @@ fn invalid_stored_values_reject_the_operations_that_they_cover() {
         assert_eq!(broken_rules(&rules, "__consumer_offsets"), [""; 0]);
     }
 }
+
+#[test]
+fn state_topics_of_services_are_protected_until_that_is_turned_off() {
+    let name = OTTLA_TOPIC_SERVICES_PROTECTED.name();
+    let own_list = values(&[(OTTLA_TOPIC_PROTECTED.name(), "orders")]);
+    let lifted = TopicRules::new(Some(&values(&[(name, "false")])), &own_list);
+    for file in [&Values::new(), &own_list] {
+        let rules = TopicRules::new(None, file);
+        for topic in SERVICE_TOPICS.into_iter().chain(["_confluent-ksql-shop_command_topic"]) {
+            let message = rules.check_deletion(topic).expect_err(topic).to_string();
+            assert!(message.contains(&format!("{name}=false")), "{message}");
+            assert_eq!(lifted.check_deletion(topic), Ok(()));
+        }
+        for topic in ["_schemas2", "my_command_topic", "_confluent-ksql-shop_query_A_0-changelog"] {
+            assert_eq!(rules.check_deletion(topic), Ok(()));
+        }
+    }
+}

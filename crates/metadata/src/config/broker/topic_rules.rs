@@ -7,12 +7,13 @@ use super::balancer::check_patterns;
 use super::{BrokerKey, UpdateMode, key};
 use crate::config::{BrokerSetting, List};
 
-/// The settings in this category. No default restricts anything.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     *OTTLA_TOPIC_NAME_PATTERN.entry(),
     *OTTLA_TOPIC_PARTITIONS_MAX.entry(),
     *OTTLA_TOPIC_PROTECTED.entry(),
     *OTTLA_TOPIC_REPLICATION_FACTOR_MIN.entry(),
+    *OTTLA_TOPIC_SERVICES_PROTECTED.entry(),
 ];
 
 pub const OTTLA_TOPIC_NAME_PATTERN: BrokerSetting<String> = key(
@@ -58,6 +59,17 @@ pub const OTTLA_TOPIC_REPLICATION_FACTOR_MIN: BrokerSetting<i64> = key(
     Effect::Full,
     "The minimum replication factor of new topics and partitions, below which a reassignment \
      cannot remove replicas.",
+)
+.typed();
+
+pub const OTTLA_TOPIC_SERVICES_PROTECTED: BrokerSetting<bool> = key(
+    "ottla.topic.services.protected",
+    Kind::Boolean,
+    Some("true"),
+    Rule::Any,
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "Whether the state topics of the schema registry, SQL and Connect are protected from deletion.",
 )
 .typed();
 
