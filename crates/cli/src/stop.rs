@@ -1,11 +1,11 @@
-//! `ottla stop [--process-role=ROLE | --node-id=ID]`, the equivalent of `kafka-server-stop.sh`.
+//! `ottla stop [--all] [--process-role=ROLE | --node-id=ID]`, the equivalent of `kafka-server-stop.sh`.
 //!
-//! Finds the current user's running nodes and sends each SIGTERM, or the signal in `SIGNAL`. A node
+//! Finds the current user's running nodes and sends SIGTERM, or the signal in `SIGNAL`. A node
 //! is recognized by its command line, and its role and ID are read from the configuration file
 //! given there.
 //!
-//! `ottla stop` waits until the nodes have exited. `kafka-server-stop.sh` returns immediately, like
-//! the Apache script.
+//! `ottla stop` stops one node unless it has `--all`, and waits for the exit. `kafka-server-stop.sh`
+//! stops every matching node and returns immediately, like the Apache script.
 
 mod processes;
 
@@ -27,6 +27,9 @@ use crate::{configuration, start, subcommands};
 /// then the logs are flushed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
+/// The data directory of a node without a configuration file.
+const DEFAULT_DATA_DIRECTORY: &str = "ottla-data";
+
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the subcommand.
@@ -36,16 +39,20 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 fn command() -> Command {
     Command::new("kafka-server-stop")
-        .description("Stops the nodes that run on this machine.")
+        .description(
+            "Stops a node that runs on this machine. If several nodes match, `ottla stop` chooses \
+             the node that was started in the current directory, and kafka-server-stop.sh stops all.",
+        )
+        .argument(Argument::new(&["--all"], "Stop all matching nodes.").flag())
         .argument(
             Argument::new(
                 &["--process-role"],
-                "Stop only nodes with this role: broker or controller.",
+                "Stop only a node with this role: broker or controller.",
             )
             .placeholder("ROLE"),
         )
         .argument(
-            Argument::new(&["--node-id"], "Stop only the node with this ID.")
+            Argument::new(&["--node-id"], "Stop only a node with this ID.")
                 .placeholder("ID")
                 .number::<i32>("Integer"),
         )
@@ -65,7 +72,7 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
         (None, Some(role)) => node.matches(|config| has_role(config, role)),
     };
     let nodes = running_nodes()?;
-    let selected: Vec<&RunningNode> = nodes.iter().filter(|node| selected(node)).collect();
+    let mut selected: Vec<&RunningNode> = nodes.iter().filter(|node| selected(node)).collect();
     let is_apache = Mode::current() == Mode::Apache;
     if selected.is_empty() && !is_apache {
         let such = if nodes.is_empty() { "" } else { "such " };
@@ -76,6 +83,10 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     if selected.is_empty() {
         output::line("No kafka server to stop")?;
         return Err(EarlyExit { out: String::new(), err: String::new(), code: 1 });
+    }
+    if !is_apache && !parsed.has("all") {
+        let here = std::env::current_dir().unwrap_or_default();
+        selected = vec![only_node(&selected, &here).ok_or_else(|| ambiguous(&selected))?];
     }
     let described: Vec<String> = selected.iter().map(|node| node.description()).collect();
     for node in &selected {
@@ -89,6 +100,30 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     }
     output::line(format!("stopping {}", described.join("\nstopping ")))?;
     wait_for_exit(&selected)
+}
+
+/// Returns the node that a user in the directory `here` must mean, if there is one.
+fn only_node<'a>(matching: &[&'a RunningNode], here: &Path) -> Option<&'a RunningNode> {
+    let mut local = matching.iter().filter(|node| node.working_directory == here);
+    match (local.next(), local.next(), matching) {
+        (Some(node), None, _) => Some(*node),
+        // If this directory has a node that is not running, the only match is another project's.
+        (None, _, [node]) if !here.join(DEFAULT_DATA_DIRECTORY).exists() => Some(*node),
+        _ => None,
+    }
+}
+
+fn ambiguous(matching: &[&RunningNode]) -> EarlyExit {
+    let reason = match matching {
+        [_] => "the only matching node was started in another directory",
+        _ => "several nodes match",
+    };
+    let described: Vec<String> = matching.iter().map(|node| node.description()).collect();
+    EarlyExit::error(format!(
+        "error: nothing was stopped, because {reason}\n  {}\n  hint: choose a node with --node-id \
+         or run the command in its directory, or add --all to stop every match",
+        described.join("\n  ")
+    ))
 }
 
 fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), EarlyExit> {
@@ -225,6 +260,22 @@ mod tests {
             arguments: arguments.iter().map(|word| (*word).to_owned()).collect(),
             working_directory: directory.to_owned(),
         }
+    }
+
+    #[test]
+    fn a_node_is_chosen_only_if_no_other_can_be_meant() {
+        let root = tempfile::tempdir().expect("a directory");
+        let [shop, blog, home] = ["shop", "blog", "home"].map(|name| root.path().join(name));
+        std::fs::create_dir_all(shop.join(DEFAULT_DATA_DIRECTORY)).expect("created");
+        let [in_shop, in_blog] = [&shop, &blog].map(|directory| node(directory, &[]));
+        let chosen = |matching: &[&RunningNode], here: &Path| {
+            only_node(matching, here).map(|node| node.working_directory.clone())
+        };
+        assert_eq!(chosen(&[&in_shop, &in_blog], &shop), Some(shop.clone()));
+        assert_eq!(chosen(&[&in_blog], &home), Some(blog.clone()));
+        assert_eq!(chosen(&[&in_shop, &in_blog], &home), None);
+        assert_eq!(chosen(&[&in_shop, &in_shop], &shop), None);
+        assert_eq!(chosen(&[&in_blog], &shop), None);
     }
 
     #[test]

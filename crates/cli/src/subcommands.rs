@@ -96,7 +96,7 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
                 "run a temporary cluster for tests, with fault injection",
                 platform::test_cluster,
             ),
-            subcommand("stop", "stop the nodes that run on this machine", platform::stop),
+            subcommand("stop", "stop a node that runs on this machine", platform::stop),
             subcommand("storage", "format, inspect and restore log directories", platform::storage),
             tool("console", "serve the web console for any Kafka cluster", platform::console),
             subcommand("registry", "run a schema registry for a cluster", platform::registry),

@@ -18,11 +18,16 @@ use crate::timeouts::{by_leader, with_timeout};
 /// registry, SQL and Connect.
 #[must_use]
 pub fn is_internal(topic: &TopicMetadata) -> bool {
+    topic.is_internal || has_internal_name(&topic.name)
+}
+
+/// Returns true if a topic's name alone shows that it [is internal](is_internal).
+#[must_use]
+pub fn has_internal_name(name: &str) -> bool {
     const SERVICE_TOPICS: [&str; 5] =
         [ottla_audit::TOPIC, "_schemas", "connect-configs", "connect-offsets", "connect-status"];
-    topic.is_internal
-        || SERVICE_TOPICS.contains(&&*topic.name)
-        || ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix))
+    SERVICE_TOPICS.contains(&name)
+        || ["__", "_confluent"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns all of a topic's partitions.

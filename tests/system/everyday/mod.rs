@@ -3,3 +3,4 @@
 mod load;
 mod profiles;
 mod tail;
+mod targets;

@@ -131,6 +131,9 @@ const OWN_OPTIONS: [(&str, &[&str]); 2] = [
     ("share-groups", &["--redrive"]),
 ];
 
+/// The beginnings of the lines in which `topics` reports its changes. Apache's tool prints none.
+const OWN_REPORTS: [&str; 2] = ["Deleted topic ", "Increased the partitions of topic "];
+
 /// Removes the help lines for Ottla-specific options, all of which must be present.
 fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
     let own = OWN_OPTIONS.iter().find(|(name, _)| *name == tool).map_or(&[][..], |(_, own)| own);
@@ -270,7 +273,8 @@ fn compare(file: &str) {
         // warnings.
         let is_kept =
             |line: &&String| !line.starts_with("Caused by: ") && !line.starts_with("[TIME]  WARN ");
-        let err: Vec<String> = without_own(tool, err).iter().filter(is_kept).cloned().collect();
+        let mut err: Vec<String> = without_own(tool, err).iter().filter(is_kept).cloned().collect();
+        err.retain(|line| tool != "topics" || !OWN_REPORTS.iter().any(|own| line.starts_with(own)));
         let expected: Vec<String> = case.err.iter().filter(is_kept).cloned().collect();
         let code = ended.status.code().map_or_else(String::new, |code| code.to_string());
         let parts = [("out", &case.out, &out), ("err", &expected, &err)];

@@ -10,7 +10,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::select::{ensure_found, matching};
+use super::targets;
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;
@@ -72,13 +72,7 @@ pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), To
 }
 
 async fn change_factor(admin: &Admin, options: &Options<'_>, factor: i16) -> Result<(), ToolError> {
-    let mut names = matching(admin, options).await?;
-    ensure_found(&names, options)?;
-    // A name with a period is also a pattern, which must not take replicas from other topics.
-    let requested = options.value("topic")?.unwrap_or_default();
-    if names.iter().any(|name| name == requested) {
-        names.retain(|name| name == requested);
-    }
+    let names = targets::find(admin, options).await?;
     let placement = Placement::read(admin).await?;
     let change = FactorChange::plan(&placement, names.clone(), factor.unsigned_abs().into())
         .map_err(|error| {
@@ -103,8 +97,7 @@ async fn add_partitions(admin: &Admin, options: &Options<'_>) -> Result<(), Tool
     let assignment = assignment(options)?;
     configs(options)?;
     let total: i32 = options.number("partitions")?.unwrap_or_default();
-    let names = matching(admin, options).await?;
-    ensure_found(&names, options)?;
+    let names = targets::find(admin, options).await?;
     let mut additions = Vec::new();
     for topic in names {
         let assignments = if assignment.is_empty() {
@@ -123,21 +116,30 @@ async fn add_partitions(admin: &Admin, options: &Options<'_>) -> Result<(), Tool
     if additions.is_empty() {
         return Ok(());
     }
-    first_error(admin.create_partitions(&additions, false).await?)
+    let results = admin.create_partitions(&additions, false).await?;
+    report(results, |name| format!("Increased the partitions of topic {name} to {total}."))
 }
 
 /// Runs `--delete`.
 pub(super) async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
-    let names = matching(admin, options).await?;
-    ensure_found(&names, options)?;
+    let names = targets::find(admin, options).await?;
     if names.is_empty() {
         return Ok(());
     }
-    let topics: Vec<TopicRef> = names.into_iter().map(TopicRef::Name).collect();
-    first_error(admin.delete_topics(&topics).await?)
+    let topics: Vec<TopicRef> = names.iter().cloned().map(TopicRef::Name).collect();
+    let results = admin.delete_topics(&topics).await?.into_iter().map(|(_, result)| result);
+    report(names.into_iter().zip(results).collect(), |name| format!("Deleted topic {name}."))
 }
 
-fn first_error<K>(results: ottla_client::PerItem<K, ()>) -> Result<(), ToolError> {
+/// Describes each change and returns the first error. It uses standard error, because scripts expect
+/// the empty standard output of Kafka's tool.
+fn report(
+    results: ottla_client::PerItem<String, ()>,
+    describe: impl Fn(&str) -> String,
+) -> Result<(), ToolError> {
+    for (name, _) in results.iter().filter(|(_, result)| result.is_ok()) {
+        output::plain_error(describe(name));
+    }
     results.into_iter().try_for_each(|(_, result)| result.map_err(ToolError::from))
 }
 

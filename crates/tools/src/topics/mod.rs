@@ -8,5 +8,6 @@ mod cli;
 mod command;
 mod describe;
 mod select;
+mod targets;
 
 pub use command::run;
