@@ -6,10 +6,12 @@
 //! - `condition`, `path`: SQL `WHERE` conditions on record fields
 //! - [`statements`]: runs a user's statements on a SQL server
 //! - [`read_only`]: checks that statements change nothing
+//! - [`masked_topics`]: checks that statements expose no masked field
 //! - `results`: converts the server's responses to tables
 
 mod condition;
 mod filter;
+pub mod masked_topics;
 mod path;
 pub mod read_only;
 mod results;

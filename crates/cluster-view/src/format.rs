@@ -82,6 +82,15 @@ pub fn duration(ms: i64) -> String {
     }
 }
 
+/// Parses a whole number. Commas must separate thousands, as in [`count`], so `1,5` is invalid.
+#[must_use]
+pub fn parse_count<T: std::str::FromStr>(text: &str) -> Option<T> {
+    let mut groups = text.trim_start_matches('-').split(',');
+    let has_leading_group = (1..=3).contains(&groups.next()?.len());
+    let is_grouped = groups.all(|group| has_leading_group && group.len() == 3);
+    is_grouped.then(|| text.replace(',', "").parse().ok())?
+}
+
 /// Parses a duration such as `30s`, `10m`, `2h` or `7d`, and returns its milliseconds.
 #[must_use]
 pub fn parse_duration_ms(text: &str) -> Option<i64> {

@@ -9,13 +9,14 @@
 //   data-events=URL    server-sent events edit the page; see src/streams.rs
 //   data-progress=URL  while the field's form waits for its response, it shows this text and a Cancel button
 //   data-into=ID       the text of the chosen file goes into that field
-//   data-local-time    the field has a moment in UTC, which is shown and typed as local time
+//   data-preview=NAMES the text is out of date once one of these fields of its form is edited
 //   data-key=K         the key K clicks the element; data-go=K: g and then K
 //   data-setting=NAME  the box is a setting of this browser
 
 const ROWS_MAX = 1000;
 const RECONNECT_MS = 2000;
 const PROGRESS_MS = 500;
+const RESUBMIT_MS = 30000;
 
 // The only markup that is parsed is the server's own, which has escaped what users wrote.
 const policy = window.trustedTypes?.createPolicy("parts", { createHTML: (text) => text });
@@ -28,8 +29,15 @@ const isSet = (name) => localStorage.getItem(name) === "true";
 const padded = (number, digits = 2) => String(number).padStart(digits, "0");
 
 function dayAndClock(moment) {
-  const shifted = new Date(moment - (isSet("utc") ? 0 : moment.getTimezoneOffset() * 60000));
+  const shifted = new Date(moment - (isSet("local-time") ? moment.getTimezoneOffset() * 60000 : 0));
   return shifted.toISOString().slice(0, 19).split("T");
+}
+
+// Fields and filters take times in UTC, so a local time always shows its offset.
+function zone(moment) {
+  if (!isSet("local-time")) return " UTC";
+  const minutes = Math.abs(Math.round(moment.getTimezoneOffset()));
+  return `${moment.getTimezoneOffset() > 0 ? "-" : "+"}${padded(Math.floor(minutes / 60))}:${padded(minutes % 60)}`;
 }
 
 function showTimes(root) {
@@ -38,25 +46,9 @@ function showTimes(root) {
     const moment = new Date(time.dateTime);
     const [day, clock] = dayAndClock(moment);
     const fraction = "exact" in time.dataset ? `.${padded(moment.getMilliseconds(), 3)}` : "";
-    time.textContent = `${day === today ? "" : `${day} `}${clock}${fraction}${isSet("utc") ? " UTC" : ""}`;
+    time.textContent = `${day === today ? "" : `${day} `}${clock}${fraction}${zone(moment)}`;
     time.title = time.dateTime;
   }
-}
-
-const DAY_AND_CLOCK = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?$/;
-
-// The address has UTC, so that a link shows the same everywhere.
-document.addEventListener("formdata", ({ target, formData }) => {
-  for (const { name, value } of all("[data-local-time]", target)) {
-    const moment = new Date(value.trim().replace(" ", "T") + (isSet("utc") ? "Z" : ""));
-    if (DAY_AND_CLOCK.test(value.trim()) && !isNaN(moment)) formData.set(name, moment.toISOString());
-  }
-}, true);
-
-for (const field of all("[data-local-time]")) {
-  const given = field.getAttribute("value") ?? "";
-  if (!given.endsWith("Z") || isNaN(new Date(given))) continue;
-  field.value = dayAndClock(new Date(given)).join(field.type === "datetime-local" ? "T" : " ");
 }
 
 // Parts of a page
@@ -159,9 +151,28 @@ document.addEventListener("input", ({ target }) => {
   }, 120);
 });
 
+async function readFile(chooser) {
+  const field = document.getElementById(chooser.dataset.into);
+  try {
+    field.value = new TextDecoder("utf-8", { fatal: true }).decode(await chooser.files[0].arrayBuffer());
+    chooser.setCustomValidity("");
+  } catch {
+    field.value = "";
+    chooser.setCustomValidity("This file is not UTF-8 text. Convert it, or load it with ottla load.");
+    chooser.reportValidity();
+    field.addEventListener("input", () => chooser.setCustomValidity(""), { once: true });
+  }
+}
+
+document.addEventListener("input", ({ target }) => {
+  for (const preview of target.form ? all("[data-preview]", target.form) : []) {
+    if (preview.dataset.preview.split(" ").includes(target.name)) preview.textContent = "Click Preview to count the records.";
+  }
+});
+
 document.addEventListener("change", async ({ target }) => {
   if (target.dataset.into && target.files[0]) {
-    document.getElementById(target.dataset.into).value = await target.files[0].text();
+    await readFile(target);
   } else if (target.dataset.setting) {
     localStorage.setItem(target.dataset.setting, target.checked);
     showTimes(document);
@@ -170,11 +181,32 @@ document.addEventListener("change", async ({ target }) => {
 
 // Slow forms
 
+// A second submission would abandon the first, and the server would reject it as a repeat.
+let submitted = null;
+const allowSubmission = () => (submitted = null);
+
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  // A download leaves the page in place.
+  if (form.method !== "post" || form.querySelector("[name=action]").value === "export") return;
+  const isRunning = submitted?.form === form && (form.contains(progressBar ?? null) || event.timeStamp - submitted.time < RESUBMIT_MS);
+  if (isRunning) event.preventDefault();
+  else submitted = { form, time: event.timeStamp };
+});
+
+// After a fast response, the second half of a double click lands on the next page.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("form[method=post] button")) event.preventDefault();
+});
+
+window.addEventListener("pageshow", allowSubmission);
+document.addEventListener("keydown", ({ key }) => key === "Escape" && allowSubmission());
+
 let progressBar;
 
-document.addEventListener("submit", async ({ target }) => {
+document.addEventListener("submit", async ({ target, defaultPrevented }) => {
   const address = target.querySelector("[data-progress]")?.dataset.progress;
-  if (!address) return;
+  if (!address || defaultPrevented) return;
   progressBar?.remove();
   const status = Object.assign(document.createElement("span"), { role: "status", textContent: "Running" });
   const cancel = Object.assign(document.createElement("button"), { type: "button", textContent: "Cancel" });
@@ -184,6 +216,7 @@ document.addEventListener("submit", async ({ target }) => {
   // Abandoning the request closes its connection, which stops the query.
   cancel.onclick = () => {
     window.stop();
+    allowSubmission();
     cancel.remove();
     status.textContent = "Canceled. Statements that were already sent remain in effect.";
   };

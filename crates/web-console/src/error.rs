@@ -14,6 +14,8 @@ pub(crate) struct PageError {
     pub(crate) status: StatusCode,
     /// The service whose login form the page must show.
     pub(crate) login: Option<ServiceKind>,
+    /// Whether the error has told the user that the form was out of date.
+    pub(crate) is_stale: bool,
     code: Option<ErrorCode>,
     message: String,
     hint: Option<String>,
@@ -21,7 +23,14 @@ pub(crate) struct PageError {
 
 impl PageError {
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, login: None, code: None, message: message.into(), hint: None }
+        Self {
+            status,
+            login: None,
+            is_stale: false,
+            code: None,
+            message: message.into(),
+            hint: None,
+        }
     }
 
     /// Describes the error for the audit log. The message is omitted, because it can quote a form.
@@ -45,6 +54,14 @@ impl PageError {
 
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    /// Creates the error for a form that was rendered before a change to what it shows.
+    pub(crate) fn stale(change: impl std::fmt::Display) -> Self {
+        let message = format!("Nothing was changed: {change} since this form was loaded.");
+        Self { is_stale: true, ..Self::new(StatusCode::CONFLICT, message) }.hint(
+            "The page now shows the current state. Check it before you submit the form again.",
+        )
     }
 
     /// Creates the error for an unknown form `action`.

@@ -13,6 +13,7 @@
 //! - `error`: user-facing errors
 //! - `audit`: audit logging of logins and changes
 //! - `streams`: streaming responses
+//! - `submissions`: protection against repeated forms
 //! - `redrives`: redrives that run in the background
 //! - `pages`: one file per page
 //! - `parts`: shared URLs, layout, forms and tables
@@ -32,6 +33,7 @@ mod scripts;
 mod server;
 mod sessions;
 mod streams;
+mod submissions;
 
 pub use config::ConsoleConfig;
 pub use server::ConsoleServer;

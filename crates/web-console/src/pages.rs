@@ -36,21 +36,48 @@ pub(crate) async fn handle(context: &mut RequestContext) -> Response {
     if !context.request.is_post {
         return render(context).await;
     }
-    let (change, rejection_status) = match read_only::check_submission(context) {
-        Ok(()) => (submit(context), None),
-        Err(error) => (ready(Err(error)).boxed(), Some(StatusCode::FORBIDDEN)),
+    let allowed = read_only::check_submission(context);
+    let is_rejected = allowed.is_err();
+    let result = match allowed {
+        Ok(()) if is_preview(context) => submit(context).await,
+        Ok(()) if is_repeat(context) => Err(repeated()),
+        Ok(()) => audit::record_change(context, submit(context)).await,
+        Err(error) => audit::record_change(context, ready(Err(error))).await,
     };
-    let result = audit::record_change(context, change).await;
-    match result {
+    let error = match result {
         Ok(response) => return response,
-        Err(error) => context.error = Some(error),
-    }
+        Err(error) => error,
+    };
+    let rejection_status =
+        (is_rejected || error.status == StatusCode::CONFLICT).then_some(error.status);
+    context.error = Some(error);
     // Other errors keep the page's status, because a form validation error is not an HTTP error.
     let mut response = render(context).await;
     if let Some(status) = rejection_status {
         *response.status_mut() = status;
     }
     response
+}
+
+/// Returns whether a form was submitted with the button that only shows what it would do.
+fn is_preview(context: &RequestContext) -> bool {
+    let button = match (&path_segments(context)[..], context.action()) {
+        (["groups"], "reset") | (["topics", _, "delete"], "delete") => "preview",
+        (["schemas"], "register") => "check",
+        _ => return false,
+    };
+    context.parameter(button).is_some()
+}
+
+/// Records a submission, and returns whether it would make the same change for the second time.
+fn is_repeat(context: &RequestContext) -> bool {
+    !context.console.submissions.insert(&context.request)
+        && read_only::check_changes_nothing(context).is_err()
+}
+
+fn repeated() -> PageError {
+    PageError::new(StatusCode::CONFLICT, "This form was already submitted, so it was not repeated.")
+        .hint("Check the result. To do the same again, submit the form on this page.")
 }
 
 async fn render(context: &RequestContext) -> Response {

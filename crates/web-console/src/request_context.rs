@@ -2,15 +2,16 @@
 
 use std::net::IpAddr;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::response::{IntoResponse as _, Redirect, Response};
 use futures_util::future::join_all;
-use ottla_client::Admin;
 use ottla_client::admin::AclOperation;
+use ottla_client::{Admin, Uuid};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::format::parse_count;
 use ottla_cluster_view::services::{Service, ServiceError, ServiceKind, Services};
 use ottla_cluster_view::text::shell_quote;
 use tokio::time::{Instant, timeout_at};
@@ -61,12 +62,21 @@ pub(crate) struct RequestContext {
     pub(crate) request: PageRequest,
     /// The error from a failed change. The page is then rendered again with the submitted input.
     pub(crate) error: Option<PageError>,
+    /// The topic whose page is being rendered. Its forms apply only to the topic with this ID.
+    pub(crate) topic_id: OnceLock<Uuid>,
     started_at: Instant,
 }
 
 impl RequestContext {
     pub(crate) fn new(console: Arc<Console>, session: Arc<Session>, request: PageRequest) -> Self {
-        Self { console, session, request, error: None, started_at: Instant::now() }
+        Self {
+            console,
+            session,
+            request,
+            error: None,
+            topic_id: OnceLock::new(),
+            started_at: Instant::now(),
+        }
     }
 
     /// Returns the user's admin client.
@@ -103,16 +113,16 @@ impl RequestContext {
         self.request.values(name).next()
     }
 
-    /// Parses a number, ignoring commas. Returns `None` for an empty field. `label` is the field
-    /// name for error messages.
+    /// Parses a whole number, which may have commas between thousands. Returns `None` for an empty
+    /// field. `label` is the field name for error messages.
     pub(crate) fn number<T: FromStr>(
         &self,
         name: &str,
         label: &str,
     ) -> Result<Option<T>, PageError> {
         let text = self.text(name).trim();
-        let number = (!text.is_empty()).then(|| text.replace(',', "").parse()).transpose();
-        number.map_err(|_| {
+        let number = (!text.is_empty()).then(|| parse_count(text).ok_or(())).transpose();
+        number.map_err(|()| {
             PageError::invalid_input(format!("{label}: {text} is not a valid number."))
         })
     }

@@ -31,6 +31,7 @@ use crate::request_context::{PageRequest, RequestContext};
 use crate::scripts::RunningScripts;
 use crate::sessions::{self, RECHECK_INTERVAL, Session, Sessions, StartedLogins};
 use crate::streams::Owner;
+use crate::submissions::Submissions;
 use crate::{ConsoleConfig, assets, audit, pages};
 
 /// Maximum form sizes for logged-in users and for visitors who have not logged in.
@@ -83,6 +84,7 @@ pub(crate) struct Console {
     pub(crate) record_pages: Semaphore,
     pub(crate) redrives: Redrives,
     pub(crate) scripts: RunningScripts,
+    pub(crate) submissions: Submissions,
     pub(crate) urls: UrlBuilder,
     origin_policy: OriginPolicy,
     /// The cookie name. It includes the port, because cookies are not isolated by port.
@@ -123,6 +125,7 @@ impl ConsoleServer {
             record_pages: Semaphore::new(RECORD_PAGES_MAX),
             redrives: Redrives::default(),
             scripts: RunningScripts::default(),
+            submissions: Submissions::default(),
             urls: UrlBuilder::new(prefix.unwrap_or_default()),
             origin_policy: OriginPolicy {
                 protocol: address.protocol(),

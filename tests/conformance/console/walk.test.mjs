@@ -203,6 +203,24 @@ test("a record is produced by its schema, and others come live", async () => {
   await tab("Schema");
   await check(page, "topic-schema");
 
+  await page.goto("/topics/notes?produce");
+  await unfold("Many records");
+  const chooser = page.locator("input[type=file]");
+  await chooser.setInputFiles({ name: "latin.txt", mimeType: "text/plain", buffer: Buffer.from("café", "latin1") });
+  await until("the file is rejected", () => chooser.evaluate((input) => input.validationMessage.includes("UTF-8")));
+  await find("textbox", /^Lines/).fill("clicked twice");
+  await find("button", "Send").dblclick();
+  await shows("Wrote the record");
+  assert.equal(tool("get-offsets", "--topic", "notes").trim(), "notes:0:3");
+
+  await page.goto("/topics/notes/delete");
+  await find("textbox", "Before offset").fill("1");
+  await shows("Click Preview");
+  await find("textbox", /to confirm/).fill("notes");
+  await check(page, "delete-records");
+  await go(page, find("button", "Delete the records"));
+  await shows("before offset 1 of partition 0");
+
   await page.goto("/topics/orders");
   await go(page, null, "l");
   await check(page, "live");

@@ -52,7 +52,7 @@ fn numbers(text: &str) -> Vec<i64> {
 }
 
 /// Returns the URL in the first attribute that matches `pattern`.
-fn address_in(page: &Page, pattern: &str) -> Option<String> {
+pub(super) fn address_in(page: &Page, pattern: &str) -> Option<String> {
     Some(
         Regex::new(pattern).expect("the regex is valid").captures(&page.html)?[1]
             .replace("&amp;", "&"),
@@ -82,7 +82,7 @@ fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
 
 /// Reads an event stream up to the first event that contains `expected`. Returns everything read,
 /// and that event's position.
-fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
+pub(super) fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address(setup)).expect("the console is listening");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup))

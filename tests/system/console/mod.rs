@@ -6,6 +6,7 @@ pub mod browser;
 mod cluster;
 mod counters;
 mod features;
+mod forms;
 mod guards;
 mod health;
 mod login_provider;

@@ -95,10 +95,16 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     assert_rejected(&browser.post(PAGE, "save", &[("config", &invalid), ("unchecked", "on")]))
         .assert_contains("Connector configuration is invalid");
 
+    // Two users have opened the form, and the first one saves.
+    let shown = browser.get(PAGE).field("shown-state");
     browser
-        .post(PAGE, "save", &[("config", &config("2", "[hidden]"))])
+        .post(PAGE, "save", &[("config", &config("2", "[hidden]")), ("shown-state", &shown)])
         .assert_contains("Saved")
         .assert_not_contains("xyzzy");
+    let outdated = config("1", "[hidden]");
+    let conflict = browser.post(PAGE, "save", &[("config", &outdated), ("shown-state", &shown)]);
+    assert_eq!(conflict.assert_contains("the configuration has been changed").status, 409);
+    assert_ne!(conflict.field("shown-state"), shown);
     let stored = worker.request_ok("GET", "/connectors/out%20%3Cb%3E/config", "");
     assert!(stored.contains("xyzzy") && stored.contains(r#""tasks.max":"2""#), "{stored}");
     let offsets = format!("{PAGE}&offsets=");
@@ -137,6 +143,11 @@ fn schemas_show_their_difference_and_an_incompatible_one_is_rejected() {
         .assert_contains("version 1 of orders-value")
         .assert_contains("Used by orders");
 
+    let shown = browser.get(PAGE).field("shown-state");
+    browser
+        .post("/schemas", "register", &[("new", "orders-value"), ("schema", &first)])
+        .assert_contains("orders-value already exists");
+
     let incompatible = schema(r#",{"name":"note","type":"string"}"#);
     let error = browser.post(PAGE, "register", &[("schema", &incompatible)]);
     assert_rejected(&error)
@@ -151,6 +162,10 @@ fn schemas_show_their_difference_and_an_incompatible_one_is_rejected() {
     registered
         .assert_contains("Difference from version 1 to 2 5 lines added, 0 removed")
         .assert_contains("+ \"default\": 9007199254740993");
+    let stale = [("schema", &*first), ("confirmation", "orders-value"), ("shown-state", &shown)];
+    for action in ["register", "delete"] {
+        assert_eq!(browser.post(PAGE, action, &stale).status, 409, "{action}");
+    }
     browser.get("/schemas").assert_contains("orders-value AVRO 2 2");
     browser
         .get("/topics/orders/schema")
@@ -350,7 +365,13 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     let mut browser = Browser::new(address(&setup));
     let script = "CREATE STREAM orders (id STRING KEY, total INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');\
                   SET 'auto.offset.reset' = 'earliest'; CREATE STREAM large AS SELECT * FROM orders WHERE total > 5;";
-    browser.post("/queries", "run", &[("statement", script)]).assert_contains("Open the query");
+    const MASKED: &str = "Nothing was run: ottla.console.masks hides fields";
+    browser.post("/queries", "run", &[("statement", script)]).assert_contains(MASKED);
+    server.run(script).expect("the statements succeed");
+    for action in ["run", "export"] {
+        let fields = [("statement", "SELECT * FROM orders;"), ("as", "csv")];
+        browser.post("/queries", action, &fields).assert_contains(MASKED);
+    }
     let page = |offset: i64| format!("/topics/orders/record?partition=0&offset={offset}");
 
     browser.await_text(&page(6), "LARGE 0, offset 4 probably");
@@ -361,6 +382,20 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     browser.await_text(&page(3), "In LARGE: none within a minute");
     browser.await_text(&page(4), "neither a key nor a traceparent header");
     browser.await_text(&page(5), "skipped it: the reason is hidden").assert_not_contains("xyzzy");
+    let list = browser.get("/queries").text();
+    let id = list.split(' ').find(|word| word.starts_with("CSAS_LARGE")).expect("a query");
+    browser
+        .await_text(&format!("/queries?id={id}"), "The reason is hidden")
+        .assert_not_contains("xyzzy");
+
+    // Reloading a result repeats a query, but not a change.
+    let mut run =
+        |statement| browser.post("/queries", "run", &[("statement", statement), ("instance", "1")]);
+    let insert = "INSERT INTO large VALUES ('z', 7);";
+    assert_eq!([run(insert).status, run(insert).status], [200, 409]);
+    for _ in 0..2 {
+        run("SELECT SUM(total) AS n FROM large WHERE id = 'z';").assert_contains("N 7");
+    }
 }
 
 #[test]

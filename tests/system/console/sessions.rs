@@ -44,7 +44,7 @@ fn users_see_and_change_only_what_is_theirs() {
         .assert_contains("retention.ms")
         .assert_not_contains("Save")
         .assert_not_contains("Delete");
-    let change = [("value.retention.ms", "60000"), ("shown.retention.ms", "")];
+    let change = [("value.retention.ms", "60000"), ("shown.retention.ms", "604800000")];
     bob.post("/topics/of-bob/config", "save", &change)
         .assert_contains("TOPIC_AUTHORIZATION_FAILED");
     bob.post("/topics", "create", &[("name", "x")]).assert_contains("TOPIC_AUTHORIZATION_FAILED");

@@ -74,7 +74,10 @@ impl Encoder {
         let registry = schemas::client(registry).map_err(EncodeError::Unusable)?;
         let subject = field.subject(topic);
         let found = async {
-            let latest = registry.latest(&subject).await?;
+            let latest = match registry.latest(&subject).await {
+                Err(error) if error.is_not_found() => return Ok(None),
+                latest => latest?,
+            };
             let config = SerializerConfig {
                 auto_register: false,
                 use_latest: true,
@@ -82,11 +85,11 @@ impl Encoder {
             };
             let (id, parsed) = resolve(&registry, &config, topic, &latest.schema).await?;
             let name = format!("version {} of {subject}", latest.version);
-            Ok::<_, Error>(LatestSchema::new(id, name, parsed))
+            Ok::<_, Error>(Some(LatestSchema::new(id, name, parsed)))
         };
         match found.await {
-            Ok(latest) => Ok(Self { format: Format::Auto, schema: Some(latest) }),
-            Err(error) if schemas::status(&error) == Some(404) => Ok(Self::plain(Format::Text)),
+            Ok(Some(latest)) => Ok(Self { format: Format::Auto, schema: Some(latest) }),
+            Ok(None) => Ok(Self::plain(Format::Text)),
             Err(error) => Err(match schemas::outage(&error) {
                 Some(reason) => EncodeError::RegistryUnavailable(reason),
                 None => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::cluster::Topics;
-use ottla_client::{ConsumerRecord, Error, ErrorCode};
+use ottla_client::{ConsumerRecord, Error, ErrorCode, Uuid};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::position::Cursor;
@@ -16,15 +16,26 @@ const FETCH_WAIT: Duration = Duration::from_millis(500);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A reader that tails a topic's partitions and survives outages.
+/// A reader that tails a topic's partitions and survives outages. If the topic is deleted and created
+/// again, it reads the new topic from the beginning.
 pub struct LiveReader {
     source: Source,
     reader: RecordReader,
     cursor: Cursor,
     /// Initial partition count. Partitions added later are read from the beginning.
     initial_partition_count: usize,
-    refreshed_at: Instant,
+    refresh_at: Instant,
     is_disconnected: bool,
+    /// The topic that was read before this one. A lagging broker can still report it.
+    replaced_id: Option<Uuid>,
+    on_deletion: OnDeletion,
+}
+
+/// What a reader does while its topic does not exist.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnDeletion {
+    Fail,
+    Wait { is_waiting: bool },
 }
 
 impl LiveReader {
@@ -38,12 +49,27 @@ impl LiveReader {
             reader: RecordReader::new(source, PARTITION_BYTES_MAX, FETCH_WAIT)?,
             cursor,
             initial_partition_count: source.topic.partitions.len(),
-            refreshed_at: Instant::now(),
+            refresh_at: Instant::now() + REFRESH_INTERVAL,
             is_disconnected: false,
+            replaced_id: None,
+            on_deletion: OnDeletion::Fail,
         };
         live.cursor.0.retain(|partition, _| source.partitions().any(|known| known == *partition));
         live.assign().await?;
         Ok(live)
+    }
+
+    /// Makes the reader wait for a deleted topic to be created again, instead of failing.
+    #[must_use]
+    pub fn waiting_after_deletion(self) -> Self {
+        Self { on_deletion: OnDeletion::Wait { is_waiting: false }, ..self }
+    }
+
+    /// Returns the ID of the topic that the cursor and the last records are in. The poll in which it
+    /// changes returns no records.
+    #[must_use]
+    pub fn topic_id(&self) -> Uuid {
+        self.source.topic.topic_id
     }
 
     /// Returns the next records, or an empty list once `max_wait` has elapsed.
@@ -51,14 +77,28 @@ impl LiveReader {
     /// # Errors
     /// Fails if a broker rejects a request or the topic was deleted.
     pub async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        if self.refreshed_at.elapsed() > REFRESH_INTERVAL {
+        let topic_id = self.topic_id();
+        if Instant::now() >= self.refresh_at {
             self.refresh_metadata().await?;
         }
-        if self.cursor.0.is_empty() {
+        if self.topic_id() != topic_id {
+            return Ok(Vec::new());
+        }
+        if self.cursor.0.is_empty() || self.is_waiting_for_topic() {
             sleep(max_wait).await;
             return Ok(Vec::new());
         }
-        let records = self.reader.poll(max_wait).await?;
+        let mut records = self.reader.poll(max_wait).await?;
+        // The consumer can find a new topic first. Its records are read again after the refresh.
+        let consumer = self.reader.consumer();
+        let mut replaced = consumer.assignment();
+        replaced.retain(|key| {
+            !topic_id.is_zero() && consumer.topic_id(key).is_some_and(|id| id != topic_id)
+        });
+        if !replaced.is_empty() {
+            records.retain(|record| replaced.iter().all(|key| key.partition != record.partition));
+            self.refresh_at = Instant::now();
+        }
         self.cursor.0.extend(records.iter().map(|record| (record.partition, record.offset + 1)));
         Ok(records)
     }
@@ -92,11 +132,17 @@ impl LiveReader {
             .collect();
         let waiting = if self.is_disconnected {
             Some("Waiting for a broker to respond.".to_owned())
+        } else if self.is_waiting_for_topic() {
+            Some("The topic was deleted. Waiting for it to be created again.".to_owned())
         } else {
             (!unread.is_empty())
                 .then(|| format!("Waiting for the leaders of partitions: {}.", unread.join(", ")))
         };
         waiting.into_iter().chain(self.reader.unreadable.clone()).collect()
+    }
+
+    fn is_waiting_for_topic(&self) -> bool {
+        self.on_deletion == OnDeletion::Wait { is_waiting: true }
     }
 
     async fn refresh_metadata(&mut self) -> Result<(), Error> {
@@ -110,26 +156,29 @@ impl LiveReader {
         .ok()
         .and_then(Result::ok);
         self.is_disconnected = image.is_none();
-        self.refreshed_at = Instant::now();
+        self.refresh_at = Instant::now() + REFRESH_INTERVAL;
         let Some(image) = image else { return Ok(()) };
-        match image.topic(&name) {
-            Some(topic) if topic.topic_id == self.source.topic.topic_id => {
-                self.source.topic = topic.clone()
+        let is_deleted = image.refused.get(&name) == Some(&ErrorCode::UnknownTopicOrPartition);
+        let topic = image.topic(&name);
+        match &mut self.on_deletion {
+            OnDeletion::Wait { is_waiting } => *is_waiting = topic.is_none() && is_deleted,
+            OnDeletion::Fail if topic.is_none() && is_deleted => {
+                return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
-            // The topic was created again. The consumer restarts the partitions that it has.
-            Some(topic) => {
-                self.source.topic = topic.clone();
-                self.initial_partition_count = 0;
-                let partitions: Vec<i32> = self.source.partitions().collect();
-                if partitions.is_empty() {
-                    return Err(ErrorCode::UnknownTopicOrPartition.into());
-                }
-                self.cursor.0.retain(|partition, _| partitions.contains(partition));
+            OnDeletion::Fail => {}
+        }
+        let Some(topic) = topic.filter(|topic| Some(topic.topic_id) != self.replaced_id) else {
+            return Ok(());
+        };
+        let previous = std::mem::replace(&mut self.source.topic, topic.clone());
+        if previous.topic_id != topic.topic_id {
+            self.replaced_id = Some(previous.topic_id);
+            self.initial_partition_count = 0;
+            self.cursor = self.source.beginning();
+            if self.cursor.0.is_empty() {
+                return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
-            None if image.refused.get(&name) != Some(&ErrorCode::UnknownTopicOrPartition) => {
-                return Ok(());
-            }
-            None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
+            self.reader = RecordReader::new(&self.source, PARTITION_BYTES_MAX, FETCH_WAIT)?;
         }
         self.assign().await
     }

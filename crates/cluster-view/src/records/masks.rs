@@ -51,6 +51,18 @@ impl Masks {
         Ok(Self { masks: masks.collect::<Result<_, _>>()? })
     }
 
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.masks.is_empty()
+    }
+
+    /// Returns whether a topic with this name, in any case, has masks.
+    #[must_use]
+    pub fn covers_any_case(&self, topic: &str) -> bool {
+        let masks = self.masks.iter().map(|(name, path)| (name.to_lowercase(), path.clone()));
+        !Self { masks: masks.collect() }.for_topic(&topic.to_lowercase()).is_empty()
+    }
+
     /// Returns the masks that apply to a topic.
     #[must_use]
     pub fn for_topic(&self, topic: &str) -> MaskedFields {

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use crate::format::parse_duration_ms;
+use crate::format::{parse_count, parse_duration_ms};
 
 /// Where a search starts. `Newest` searches backward in time, and all other variants search
 /// forward.
@@ -30,8 +30,7 @@ impl StartPosition {
     /// Fails if the text matches none of these forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         let text = text.trim();
-        let offset =
-            || text.replace(',', "").parse().ok().filter(|offset| *offset >= 0).map(Self::Offset);
+        let offset = || parse_count::<i64>(text).filter(|offset| *offset >= 0).map(Self::Offset);
         let time = || {
             parse_duration_ms(text).map(|age| now_ms.saturating_sub(age)).or_else(|| epoch_ms(text))
         };
@@ -105,7 +104,7 @@ mod tests {
         ] {
             assert_eq!(StartPosition::parse(text, 1_000_000), Ok(expected), "{text}");
         }
-        for invalid in ["-1", "soon", "99999999999999999d", "14:00"] {
+        for invalid in ["-1", "1,5", ",500", "2027-02-30", "soon", "99999999999999999d", "14:00"] {
             assert!(StartPosition::parse(invalid, 0).is_err(), "{invalid}");
         }
     }

@@ -14,6 +14,7 @@ use ottla_client::{
 };
 use tokio::runtime::Handle;
 
+use super::position::Cursor;
 use crate::Properties;
 use crate::timeouts::list_offsets;
 
@@ -40,6 +41,12 @@ impl Source {
     pub fn partitions(&self) -> impl Iterator<Item = i32> {
         let all = self.topic.partitions.iter().map(|known| known.partition);
         all.filter(|partition| self.partition.is_none_or(|requested| requested == *partition))
+    }
+
+    /// Returns the position before all records of the selected partitions.
+    #[must_use]
+    pub fn beginning(&self) -> Cursor {
+        Cursor(self.partitions().map(|partition| (partition, 0)).collect())
     }
 
     /// Returns the readable offset range of each partition whose leader responds.
@@ -103,7 +110,12 @@ impl RecordReader {
     pub(crate) fn from_properties(client: &Properties) -> Result<Self, Error> {
         let mut settings = client.clone();
         settings.remove("group.id");
-        for (key, value) in [("auto.offset.reset", "earliest"), ("fetch.max.wait.ms", "10")] {
+        // The callers read up to the high watermark, and must not wait for a transaction.
+        for (key, value) in [
+            ("auto.offset.reset", "earliest"),
+            ("fetch.max.wait.ms", "10"),
+            ("isolation.level", "read_uncommitted"),
+        ] {
             settings.insert(key.to_owned(), value.to_owned());
         }
         Ok(Self::from_consumer(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?))

@@ -65,6 +65,11 @@ impl SchemaCache {
         self.field
     }
 
+    /// Returns the reason if the registry is currently considered unavailable.
+    pub(super) fn outage(&self) -> Option<&str> {
+        self.outage.as_deref()
+    }
+
     /// Returns the schema with this ID, or the reason why it is unavailable.
     pub(super) async fn find(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
         if let Some(schema) = self.cache.get(&id) {
@@ -119,7 +124,7 @@ pub(super) fn client(config: RegistryClientConfig) -> Result<RegistryClient, Str
 
 /// Returns the HTTP status of a registry error. A registry error code is the status, optionally
 /// followed by two more digits.
-pub(super) fn status(error: &Error) -> Option<u32> {
+fn status(error: &Error) -> Option<u32> {
     let Error::Registry(ClientError::Refused { code, .. }) = error else { return None };
     Some(if *code < 1000 { *code } else { code / 100 })
 }
@@ -129,7 +134,15 @@ pub(super) fn outage(error: &Error) -> Option<String> {
     match status(error) {
         Some(401) => Some("the schema registry requires a login".to_owned()),
         Some(403) => Some("the schema registry denies access to this user".to_owned()),
-        _ => error.is_outage().then(|| format!("the schema registry does not answer: {error}")),
+        _ => {
+            // A proxy without a registry behind it answers with a plain 404 or with its own page.
+            let is_foreign = matches!(
+                error,
+                Error::Registry(ClientError::Refused { code: 404, .. } | ClientError::Response(_))
+            );
+            (is_foreign || error.is_outage())
+                .then(|| format!("the schema registry does not answer: {error}"))
+        }
     }
 }
 

@@ -47,6 +47,7 @@ pub struct Selector {
     value_schemas: SchemaCache,
     /// The most recent decoding error.
     error: Option<String>,
+    outage: Option<String>,
 }
 
 impl Selector {
@@ -69,6 +70,7 @@ impl Selector {
             key_schemas: SchemaCache::new(registry.clone(), topic, Field::Key),
             value_schemas: SchemaCache::new(registry, topic, Field::Value),
             error: None,
+            outage: None,
         }
     }
 
@@ -93,6 +95,11 @@ impl Selector {
         self.masked.apply_to_key(&mut key);
         let mut value = decode(value.as_ref(), headers, self.format, &mut self.value_schemas).await;
         self.masked.apply(&mut value);
+        for (payload, schemas) in [(&key, &self.key_schemas), (&value, &self.value_schemas)] {
+            if let Some(outage) = schemas.outage().filter(|_| payload.error.is_some()) {
+                self.outage = Some(outage.to_owned());
+            }
+        }
         let headers = headers
             .iter()
             .map(|header| {
@@ -119,6 +126,13 @@ impl Selector {
         self.counts.read += 1;
         self.counts.matched += u64::from(matches);
         Ok(matches.then_some(record))
+    }
+
+    /// Returns the reason if a record could not be decoded because the registry was unavailable.
+    /// The same search would then have another result later.
+    #[must_use]
+    pub fn registry_outage(&self) -> Option<&str> {
+        self.outage.as_deref()
     }
 
     /// Returns whether a filter is set.

@@ -2,6 +2,7 @@
 
 pub(super) mod editor;
 pub(super) mod export;
+mod masks;
 mod query;
 mod views;
 
@@ -26,7 +27,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
         return Ok(editor::progress(context, form_id));
     }
     let service = context.service(ServiceKind::Sql).await?;
-    let catalog = sql::catalog(&service).await;
+    let catalog = masks::catalog(context, &service).await;
     match context.parameter("id") {
         Some(id) => query::show(context, &catalog?, id).await,
         // Keep a rejected statement in the editor, even if the catalog cannot be loaded.
@@ -39,10 +40,14 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 
 pub(super) async fn submit(context: &RequestContext) -> PageResult {
     let service = &context.service(ServiceKind::Sql).await?;
+    if matches!(context.action(), editor::RUN | export::EXPORT) {
+        masks::check_script(context, service).await?;
+    }
     match context.action() {
         editor::RUN => {
             let results = editor::run(context, service).await?;
-            page(context, &sql::catalog(service).await.unwrap_or_default(), results).await
+            page(context, &masks::catalog(context, service).await.unwrap_or_default(), results)
+                .await
         }
         export::EXPORT => export::submit(context, service).await,
         _ => query::submit(context, service, context.text("id")).await,

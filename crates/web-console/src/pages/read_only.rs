@@ -14,9 +14,11 @@ use crate::request_context::RequestContext;
 
 /// Rejects a form that may change something, if the console is read-only.
 pub(super) fn check_submission(context: &RequestContext) -> Result<(), PageError> {
-    if context.is_writable() {
-        return Ok(());
-    }
+    if context.is_writable() { Ok(()) } else { check_changes_nothing(context) }
+}
+
+/// Returns the error of a read-only console for a form that may change something.
+pub(super) fn check_changes_nothing(context: &RequestContext) -> Result<(), PageError> {
     match (&path_segments(context)[..], context.action()) {
         (_, login::SERVICE) => Ok(()),
         (["queries"], editor::RUN | export::EXPORT) => {
@@ -26,7 +28,7 @@ pub(super) fn check_submission(context: &RequestContext) -> Result<(), PageError
                 )
             })
         }
-        _ => context.check_writable(),
+        _ => Err(read_only_error()),
     }
 }
 
@@ -47,11 +49,12 @@ impl RequestContext {
 
     /// Fails if the console is read-only. Pages that only prepare a change begin with this check.
     pub(crate) fn check_writable(&self) -> Result<(), PageError> {
-        if self.is_writable() {
-            return Ok(());
-        }
-        Err(PageError::forbidden("This console is read-only.").hint(
-            "Use the command-line tools, or a console without ottla.console.read.only or --read-only.",
-        ))
+        if self.is_writable() { Ok(()) } else { Err(read_only_error()) }
     }
+}
+
+fn read_only_error() -> PageError {
+    PageError::forbidden("This console is read-only.").hint(
+        "Use the command-line tools, or a console without ottla.console.read.only or --read-only.",
+    )
 }

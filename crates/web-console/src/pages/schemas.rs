@@ -46,7 +46,7 @@ async fn page(context: &RequestContext, service: &Service, result: Markup) -> Pa
         (result)
         div.bar {
             (context.filter_box("Filter subjects", &[]))
-            (registration::form(context, "New subject", &Schema::default()))
+            (registration::form(context, "New subject", &Schema::default(), &[]))
         }
         (list)
     })

@@ -14,7 +14,9 @@ mod validation;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use futures_util::FutureExt as _;
+use futures_util::future::ready;
 use maud::{Markup, html};
 use ottla_client::admin::TopicRef;
 use ottla_client::cluster::{TopicMetadata, Topics};
@@ -25,6 +27,7 @@ use tokio::time::timeout;
 
 use self::summary::Summary;
 use crate::error::PageError;
+use crate::parts::form::TOPIC_ID;
 use crate::parts::layout::tabs;
 use crate::request_context::{PageResult, RequestContext};
 
@@ -54,11 +57,13 @@ pub(super) struct Topic {
 
 pub(super) async fn show(context: &RequestContext, name: &str, page: &str) -> PageResult {
     let mut topic = Topic::find(context, name).await?;
+    context.topic_id.get_or_init(|| topic.metadata.topic_id);
     if messages::has_summary(page) {
         topic.summary = Summary::load(context, &topic).await;
     }
     let topic = &topic;
     let shown = match page {
+        _ if topic.is_other_than(&context.request.query) => ready(Err(recreated())).boxed(),
         "partitions" => partitions::show(context, topic).boxed(),
         "groups" => groups::show(context, topic).boxed(),
         "schema" => schema::show(context, topic).boxed(),
@@ -80,6 +85,9 @@ pub(super) async fn show(context: &RequestContext, name: &str, page: &str) -> Pa
 
 pub(super) async fn submit(context: &RequestContext, name: &str, page: &str) -> PageResult {
     let topic = &Topic::find(context, name).await?;
+    if topic.is_other_than(&context.request.form) {
+        return Err(PageError::stale("the topic has been deleted and created again"));
+    }
     match page {
         "partitions" => partitions::submit(context, topic).boxed().await,
         "config" => configuration::submit(context, topic).boxed().await,
@@ -113,6 +121,13 @@ impl Topic {
         Ok(Self { name: name.into(), metadata, authorized, records, summary: Summary::default() })
     }
 
+    /// Returns whether a form or a link was made for an earlier topic with this name.
+    fn is_other_than(&self, fields: &[(String, String)]) -> bool {
+        fields
+            .iter()
+            .any(|(name, id)| name == TOPIC_ID && *id != self.metadata.topic_id.to_string())
+    }
+
     /// Renders `content` below the topic's summary and tabs.
     pub(super) fn page(&self, context: &RequestContext, content: Markup) -> PageResult {
         let segment = context.request.path.get(2).map_or("", String::as_str);
@@ -130,6 +145,12 @@ impl Topic {
             },
         )
     }
+}
+
+/// Returns the error for a link to a position in an earlier topic with the same name.
+fn recreated() -> PageError {
+    PageError::new(StatusCode::CONFLICT, "The topic has been deleted and created again.")
+        .hint("Its earlier records are gone. The Messages tab shows the new topic.")
 }
 
 /// Returns whether the responding broker knows the topic.

@@ -1,6 +1,7 @@
 //! Form helpers. A form that makes a change posts to its own page, so that the input is preserved
 //! after an error.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use maud::{Markup, html};
@@ -10,11 +11,17 @@ use tokio::time::{sleep, timeout};
 use super::address::PageUrl;
 use crate::error::PageError;
 use crate::request_context::RequestContext;
+use crate::sessions::random_id;
+use crate::submissions::FORM_INSTANCE;
 
 /// Field that identifies the form's action.
 const ACTION: &str = "action";
 /// Field in which the user types a name to confirm a deletion.
 const CONFIRMATION: &str = "confirmation";
+/// Field or parameter with the ID of the topic that a form or a link belongs to.
+pub(crate) const TOPIC_ID: &str = "topic-id";
+/// Field with a fingerprint of the state that a form replaces or deletes.
+const SHOWN_STATE: &str = "shown-state";
 
 /// Timeout and poll interval when waiting for a change to become visible.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +40,41 @@ impl RequestContext {
 
     /// Renders a form that a read-only console also accepts.
     pub(crate) fn read_only_form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
+        let fields = html! {
+            input type="hidden" name=(FORM_INSTANCE) value=(random_id());
+            @if let Some(id) = self.topic_id.get() { input type="hidden" name=(TOPIC_ID) value=(id.to_string()); }
+            (fields)
+        };
         post(to, &self.console.sessions.token(&self.request.browser_id), action, fields)
+    }
+
+    /// Renders the field that ties the form for `action` to the state that its page shows. After an
+    /// error, the form keeps the user's input, so it stays tied to the state that the input is based on.
+    pub(crate) fn shown_state(&self, action: &str, state: &dyn Debug) -> Markup {
+        let kept =
+            self.parameter(SHOWN_STATE).filter(|_| self.action() == action && !self.is_stale());
+        let value = kept.map_or_else(|| self.fingerprint(state), str::to_owned);
+        html! { input type="hidden" name=(SHOWN_STATE) value=(value); }
+    }
+
+    /// Rejects a form whose [`RequestContext::shown_state`] differs from the current `state`.
+    pub(crate) fn check_shown_state(&self, what: &str, state: &dyn Debug) -> Result<(), PageError> {
+        match self.parameter(SHOWN_STATE) {
+            Some(shown) if shown != self.fingerprint(state) => {
+                Err(PageError::stale(format_args!("{what} has been changed")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether the page reports that the submitted form was out of date.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.error.as_ref().is_some_and(|error| error.is_stale)
+    }
+
+    /// Returns a keyed hash, because the state can contain secrets. No browser ID starts with NUL.
+    fn fingerprint(&self, state: &dyn Debug) -> String {
+        self.console.sessions.token(&format!("\0{state:?}"))
     }
 
     /// Renders a form collapsed under `summary`, or expanded if its submission just failed.

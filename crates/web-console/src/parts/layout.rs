@@ -191,7 +191,7 @@ fn shortcut_help() -> Markup {
                 dt { kbd { "?" } } dd { "this list; Esc closes it" }
             }
             label.choice { input type="checkbox" data-setting="no-keys"; "Switch shortcuts off" }
-            label.choice { input type="checkbox" data-setting="utc"; "Use UTC" }
+            label.choice { input type="checkbox" data-setting="local-time"; "Show times in this computer's time zone" }
         }
     }
 }

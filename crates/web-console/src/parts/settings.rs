@@ -74,6 +74,14 @@ pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> 
         return context.redirect_with_notice(&context.current_url(), "Nothing was changed.", None);
     }
     let before = entries(context.admin(), &resource).await?;
+    for entry in before.iter().filter(|entry| changes.iter().any(|(key, _)| *key == entry.name)) {
+        let current = entry.value.as_deref().unwrap_or_default();
+        let shown = context.parameter(&format!("{ORIGINAL_PREFIX}{}", entry.name));
+        if shown.is_some_and(|shown| shown != current) {
+            let name = &entry.name;
+            return Err(PageError::stale(format_args!("{name} has been changed to \"{current}\"")));
+        }
+    }
     let alteration = ConfigAlteration { resource: resource.clone(), changes: changes.clone() };
     for (_, outcome) in context.admin().alter_configs(&[alteration], false).await? {
         outcome?;
@@ -198,8 +206,13 @@ fn field(context: &RequestContext, setting: &Setting) -> Markup {
         };
     }
     let stored = entry.value.as_deref().unwrap_or_default();
-    let value = context.parameter(&name).unwrap_or(stored);
     let original = format!("{ORIGINAL_PREFIX}{key}");
+    // After an error, only edited fields keep their input. An edit stays based on the value that the
+    // user saw, until the page has reported the conflict.
+    let shown = context.parameter(&original);
+    let edited = context.parameter(&name).filter(|value| Some(*value) != shown);
+    let value = edited.unwrap_or(stored);
+    let shown = shown.filter(|_| edited.is_some() && !context.is_stale()).unwrap_or(stored);
     html! {
         @if setting.choices.is_empty() {
             input.mono name=(name) aria-label=(key) aria-describedby=(described_by) value=(value)
@@ -209,7 +222,7 @@ fn field(context: &RequestContext, setting: &Setting) -> Markup {
                 (options(setting, value))
             }
         }
-        input type="hidden" name=(original) value=(context.parameter(&original).unwrap_or(stored));
+        input type="hidden" name=(original) value=(shown);
     }
 }
 

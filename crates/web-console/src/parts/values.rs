@@ -6,7 +6,7 @@ use ottla_cluster_view::text::visible;
 
 use super::address::PageUrl;
 
-/// Renders a timestamp with second precision. It is in UTC until the script converts it to local
+/// Renders a timestamp with second precision. It is in UTC, unless the user has chosen local
 /// time.
 pub(crate) fn time(epoch_ms: i64) -> Markup {
     time_element(epoch_ms, false)

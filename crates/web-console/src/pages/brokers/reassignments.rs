@@ -1,6 +1,6 @@
 //! Reassignments in progress: showing progress, canceling, and removing throttles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CANCEL: &str = "cancel";
 pub(super) const UNTHROTTLE: &str = "unthrottle";
-/// Form field that identifies which partition's move to cancel. If it is absent, all moves are
-/// canceled.
+/// Form field that lists the partitions whose moves to cancel, separated by spaces. A move that has
+/// started since the page was loaded is therefore not canceled.
 const PARTITION: &str = "partition";
 
 /// Maximum number of partitions for which a notice shows the equivalent command.
@@ -54,7 +54,9 @@ pub(super) fn show(
         @if may_cancel { th { span.unseen { "Action" } } }
     };
     let rows = html! { @for (key, partition) in shown { (row(context, placement, key, partition, may_cancel)) } };
+    let names: Vec<String> = moving.iter().map(|(key, _)| key.to_string()).collect();
     let cancel_all = html! {
+        input type="hidden" name=(PARTITION) value=(names.join(" "));
         p.full { "All moving partitions keep their original replicas. The data copied so far is deleted." }
         button.danger { "Cancel all moves" }
     };
@@ -80,9 +82,8 @@ pub(super) fn show(
 
 pub(super) async fn cancel(context: &RequestContext) -> PageResult {
     let mut moving = context.admin().list_partition_reassignments(None).await?;
-    if let Some(named) = context.parameter(PARTITION) {
-        moving.retain(|(key, _)| key.to_string() == named);
-    }
+    let named: BTreeSet<&str> = context.text(PARTITION).split(' ').collect();
+    moving.retain(|(key, _)| named.contains(key.to_string().as_str()));
     if moving.is_empty() {
         return Err(PageError::invalid_input("Nothing was cancelled: the move has ended."));
     }

@@ -41,6 +41,7 @@ pub(super) async fn show(
         @for (key, value) in &shown { tr { th scope="row" { (visible(key)) } td { code { (visible_lines(value)) } } } }
     };
     let fields = html! {
+        (context.shown_state(SAVE, &stored))
         (editor(context, &shown))
         button.primary { "Save" }
         span.soft { "Values with " (HIDDEN) " are kept unchanged. Saving restarts the tasks." }
@@ -105,8 +106,11 @@ pub(super) async fn save(context: &RequestContext, service: &Service, name: &str
         return Err(PageError::invalid_input("A connector cannot be renamed.")
             .hint("Create a new connector with the new name."));
     }
-    let (config, secrets) =
-        validate(context, service, submitted, &configuration::stored(service, name).await?).await?;
+    let stored = configuration::stored(service, name).await?;
+    context.check_shown_state("the configuration", &stored)?;
+    let (config, secrets) = validate(context, service, submitted, &stored).await?;
+    // The worker's checks can take a long time.
+    context.check_shown_state("the configuration", &configuration::stored(service, name).await?)?;
     redacted(configuration::save(service, name, &config).await, &secrets, &config)?;
     done(context, service, name, format!("Saved the configuration of {name}."))
 }

@@ -78,9 +78,9 @@ fn reset_fields(
             }
         }
         label.field.of-time {
-            span { "Date and time" }
+            span { "Date and time in UTC" }
             input name="time" value=(context.text("time")) placeholder="2026-03-01 14:30"
-                autocomplete="off" data-local-time;
+                autocomplete="off";
         }
         div.of-offset { (context.field("Next offset to read", "offset", "")) }
         (context.select("Topic", "topic", &options))
@@ -88,7 +88,7 @@ fn reset_fields(
         // Pressing Enter in a field triggers the first button.
         button name="preview" value="" { "Preview" }
         button.primary disabled[group.is_active()] { "Reset offsets" }
-        p.preview.soft role="status" { (preview) }
+        p.preview.soft role="status" data-preview=[context.request.is_post.then_some("to time offset topic partitions")] { (preview) }
         @if group.is_active() { p.preview { (active_members_message(group)) } }
     }
 }

@@ -12,6 +12,7 @@ use ottla_cluster_view::services::sql::{
 use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
 use ottla_cluster_view_sql::statements::control_statement;
 
+use super::masks::{HIDDEN_REASON, is_any_masked};
 use crate::error::PageError;
 use crate::parts::services::{backlog, state};
 use crate::parts::table::table;
@@ -57,7 +58,7 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
             (failures(query))
             (statistics(query))
             h2 { "Skipped records" }
-            (skipped_records(context, id, skipped))
+            (skipped_records(context, query, skipped))
             (backlog(context, &query.group, positions))
         }
         (context.collapsed_form("Terminate", TERMINATE, html! {
@@ -161,7 +162,7 @@ fn collapsed(message: &str) -> Markup {
 
 fn skipped_records(
     context: &RequestContext,
-    id: &str,
+    query: &Query,
     log: Option<Result<Option<Vec<SkippedRecord>>, Error>>,
 ) -> Markup {
     let mut skipped = match log {
@@ -177,7 +178,8 @@ fn skipped_records(
         Some(Err(error)) => return html! { (PageError::from(error)) },
         None => return html! { p.soft { "Waiting for the processing log." } },
     };
-    skipped.retain(|entry| entry.query == id);
+    skipped.retain(|entry| entry.query == query.id);
+    let is_masked = is_any_masked(context, &query.topics());
     let rows = html! {
         @for entry in skipped.iter().take(SKIPPED_MAX) {
             tr {
@@ -189,7 +191,7 @@ fn skipped_records(
                         }
                     } @else { span.soft { "not reported" } }
                 }
-                td.name { (visible_lines(&entry.reason)) }
+                td.name { @if is_masked { (HIDDEN_REASON) } @else { (visible_lines(&entry.reason)) } }
             }
         }
     };

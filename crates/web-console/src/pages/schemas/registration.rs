@@ -16,8 +16,13 @@ const NEW_SUBJECT: &str = "new";
 /// Name of the button that only checks compatibility.
 const CHECK: &str = "check";
 
-/// Renders the form, prefilled with `schema`.
-pub(super) fn form(context: &RequestContext, summary: &str, schema: &Schema) -> Markup {
+/// Renders the form, prefilled with `schema`, for a subject that has these `versions`.
+pub(super) fn form(
+    context: &RequestContext,
+    summary: &str,
+    schema: &Schema,
+    versions: &[i64],
+) -> Markup {
     let mut types = TYPES.map(|kind| (kind, kind));
     types.sort_by_key(|(kind, _)| *kind != schema.kind);
     let references = if schema.references.is_empty() {
@@ -27,6 +32,7 @@ pub(super) fn form(context: &RequestContext, summary: &str, schema: &Schema) -> 
     };
     let fields = html! {
         @if context.parameter(SUBJECT).is_none() { (context.field("Subject", NEW_SUBJECT, "")) }
+        @else { (context.shown_state(REGISTER, &versions)) }
         (context.select("Type", "type", &types))
         (context.text_area("Schema", "schema", &schema.lines(), 16))
         (context.text_area("References as JSON, if any", "references", &references, 1))
@@ -48,6 +54,12 @@ pub(super) async fn register(context: &RequestContext, service: &Service) -> Pag
         ));
     }
     let schema = parse_form(context)?;
+    if context.parameter(SUBJECT).is_some() {
+        context.check_shown_state("the subject", &registry::versions(service, subject).await?)?;
+    } else if registry::subjects(service).await?.iter().any(|known| known == subject) {
+        let message = format!("Nothing was registered: the subject {subject} already exists.");
+        return Err(PageError::invalid_input(message).hint("Add a new version on its page."));
+    }
     let reasons = registry::check(service, subject, &schema).await?;
     if !reasons.is_empty() {
         let message = format!(

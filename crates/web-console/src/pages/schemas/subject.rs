@@ -57,9 +57,9 @@ pub(super) async fn show(
         (result)
         (deferred_fragment(context, "topics", "its topics", topics))
         div.bar {
-            (registration::form(context, "New version", &version.schema))
+            (registration::form(context, "New version", &version.schema, &numbers))
             (level_form(context, &level))
-            (deletion_form(context, subject, version.number, numbers.len()))
+            (deletion_form(context, subject, version.number, &numbers))
         }
         @if numbers.len() > 1 { (choice(context, subject, &numbers)) }
         @if let Some(other) = &other { (changes(other, &version)) }
@@ -73,6 +73,7 @@ pub(super) async fn set_level(context: &RequestContext, service: &Service) -> Pa
     let level = context.text("compatibility");
     // Check that the subject exists, because an empty subject would set the global level.
     registry::versions(service, subject).await?;
+    context.check_shown_state("the level", &registry::level(service, subject).await?.name)?;
     registry::set_level(service, subject, level).await?;
     let body = serde_json::json!({ "compatibility": level }).to_string();
     let command = curl(service, &Method::PUT, &registry::level_path(subject), Some(&body));
@@ -87,6 +88,7 @@ pub(super) async fn delete(context: &RequestContext, service: &Service) -> PageR
     let subject = context.text(SUBJECT);
     let number = context.number::<i64>("only", "Version")?;
     context.check_confirmation(subject)?;
+    context.check_shown_state("the subject", &registry::versions(service, subject).await?)?;
     registry::delete(service, subject, number).await?;
     let next = match registry::versions(service, subject).await {
         Ok(_) => context.urls().subject(subject),
@@ -192,18 +194,20 @@ fn level_form(context: &RequestContext, level: &CompatibilityLevel) -> Markup {
                  previous version can read records of the "
                 "new version. FULL: both. TRANSITIVE: checked against all earlier versions."
             }
+            (context.shown_state(LEVEL, &level.name))
             (context.select("Level", "compatibility", &levels))
             button.primary { "Save" }
         },
     )
 }
 
-fn deletion_form(context: &RequestContext, subject: &str, number: i64, versions: usize) -> Markup {
+fn deletion_form(context: &RequestContext, subject: &str, number: i64, versions: &[i64]) -> Markup {
     let options = [
         (number.to_string(), format!("Version {number}")),
-        (String::new(), format!("The subject with {}", pluralize(versions, "version"))),
+        (String::new(), format!("The subject with {}", pluralize(versions.len(), "version"))),
     ];
     let fields = html! {
+        (context.shown_state(DELETE, &versions))
         p.full { "Records that were written with a deleted version can still be read, because its \
              schema ID is kept." }
         fieldset.full {

@@ -29,7 +29,11 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
         @match entries { Ok(entries) => (entries), Err(refusal) => (refusal) }
         div #deletion data-late[topic.summary.is_late] {
             @if topic.summary.controller.is_protected(&topic.name) {
-                p.soft { "The setting " code { "ottla.topic.protected" } " prevents the deletion of this topic." }
+                p.soft {
+                    "The setting " code { "ottla.topic.protected" }
+                    @if is_internal(&topic.metadata) { " or " code { "ottla.topic.services.protected" } }
+                    " prevents the deletion of this topic."
+                }
             } @else if !topic.summary.is_late && context.may_change(topic.authorized, AclOperation::Delete) {
                 (context.collapsed_form("Delete", DELETE, deletion))
             }
@@ -51,8 +55,7 @@ async fn delete(context: &RequestContext, name: &str) -> PageResult {
         deleted?;
     }
     wait_until_visible(|| async { !exists(context, name).await }).await;
-    // The tool takes a regular expression.
-    let command = context.command("topics", &["--delete", "--topic", &name.replace('.', r"\.")]);
+    let command = context.command("topics", &["--delete", "--topic", name]);
     context.redirect_with_notice(
         &context.urls().page(&["topics"]),
         format!("Deleted the topic {name}."),

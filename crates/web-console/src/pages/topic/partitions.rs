@@ -240,11 +240,9 @@ async fn add(context: &RequestContext, topic: &Topic) -> PageResult {
         metadata_matches(context, topic, move |now| now.partitions.len() > before)
     })
     .await;
-    // The tool takes a regular expression.
-    let name = topic.name.replace('.', r"\.");
     let number = total.to_string();
     let command =
-        context.command("topics", &["--alter", "--topic", &name, "--partitions", &number]);
+        context.command("topics", &["--alter", "--topic", &topic.name, "--partitions", &number]);
     context.redirect_with_notice(
         &context.current_url(),
         format!("The topic has {} now.", pluralize(total, "partition")),

@@ -61,7 +61,8 @@ async fn search(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
         edits.extend(
             is_last.then(|| Edit::Fill(NEXT_PAGE, rows.next_page_link(&search, &selector, start))),
         );
-        sender.edit(edits, Some(&position(selector.counts, &search.cursor()))).await;
+        let position = position(selector.counts, &search.cursor(), rows.topic_id);
+        sender.edit(edits, Some(&position)).await;
         if is_last {
             return Ok(());
         }
@@ -69,15 +70,15 @@ async fn search(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
 }
 
 /// Streams records as they arrive, newest on top, until the browser disconnects.
-async fn follow(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), PageError> {
-    let Query { source, cursor, mut selector, .. } = query;
-    let mut live = LiveReader::open(&source, cursor).await?;
+async fn follow(query: Query, mut rows: Rows, sender: ChunkSender) -> Result<(), PageError> {
+    let Query { source, cursor, mut selector, mut is_new_topic, .. } = query;
+    let mut live = LiveReader::open(&source, cursor).await?.waiting_after_deletion();
     let mut last_status = live_progress(RecordCounts::default(), 0).into_string();
     let mut last_status_at = None::<Instant>;
     loop {
         let deadline = Instant::now() + LIVE_INTERVAL;
         let mut sample = Sample::new(LIVE_ROWS_MAX);
-        while Instant::now() < deadline {
+        while Instant::now() < deadline && live.topic_id() == rows.topic_id && !is_new_topic {
             for consumed in live.poll(deadline - Instant::now()).await? {
                 if let Some(record) = selector.select(&consumed).await? {
                     sample.offer(|| rows.row(&record));
@@ -87,6 +88,10 @@ async fn follow(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
         let mut edits = Vec::from_iter(
             (sample.offered > 0).then(|| Edit::Prepend(ROWS, newest_first(&sample))),
         );
+        if std::mem::take(&mut is_new_topic) || live.topic_id() != rows.topic_id {
+            rows.topic_id = live.topic_id();
+            edits.push(Edit::Prepend(ROWS, new_topic_divider()));
+        }
         let progress = html! { (live_progress(selector.counts, live.lag())) (rows::warnings(live.gaps(), &selector)) };
         if progress.0 != last_status
             && last_status_at.is_none_or(|instant| instant.elapsed() >= PROGRESS_INTERVAL)
@@ -96,8 +101,17 @@ async fn follow(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
             edits.push(Edit::Fill(PROGRESS, progress));
         }
         if !edits.is_empty() {
-            sender.edit(edits, Some(&position(selector.counts, live.cursor()))).await;
+            let position = position(selector.counts, live.cursor(), live.topic_id());
+            sender.edit(edits, Some(&position)).await;
         }
+    }
+}
+
+fn new_topic_divider() -> Markup {
+    html! {
+        tr { td.warn.record-value colspan="6" {
+            "The topic was deleted and created again. The records below are from the deleted topic."
+        } }
     }
 }
 

@@ -79,8 +79,8 @@ async fn send(
     Ok(())
 }
 
-/// Returns the next chunk. Fails if any records were skipped, because an incomplete file would look
-/// complete.
+/// Returns the next chunk. Fails if an outage has kept records from being read or decoded, because an
+/// incomplete file would look complete.
 async fn next_chunk(
     search: &mut Search,
     selector: &mut Selector,
@@ -93,6 +93,11 @@ async fn next_chunk(
             format!("The file would be incomplete. {gap}"),
         );
         return Err(error.hint("Save the other partitions one by one, or try again later."));
+    }
+    if let Some(outage) = selector.registry_outage() {
+        let message = format!("The file would be incomplete, because {outage}.");
+        return Err(PageError::new(StatusCode::SERVICE_UNAVAILABLE, message)
+            .hint("Try again later. To save undecoded values, choose Show as: Hex."));
     }
     Ok(records.iter().map(kind.line).collect())
 }

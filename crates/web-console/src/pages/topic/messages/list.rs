@@ -79,8 +79,8 @@ fn choices(context: &RequestContext, topic: &Topic) -> Markup {
     html! {
         @if !is_live(context) {
             label.field {
-                span { "From" }
-                input name="from" value=(context.text("from")) list="starts" data-local-time autocomplete="off"
+                span { "From (times in UTC)" }
+                input name="from" value=(context.text("from")) list="starts" autocomplete="off"
                     placeholder="10m, a time, an offset";
             }
             datalist #starts { @for start in ["newest", "oldest", "10m", "2h", "1d"] { option value=(start) {} } }
@@ -125,7 +125,7 @@ async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Marku
     if is_live(context) {
         let stream = stream
             .with("live", "on")
-            .with("resume", query::position(RecordCounts::default(), search.ends()));
+            .with("resume", query::position(RecordCounts::default(), search.ends(), rows.topic_id));
         return Ok(html! {
             p.facts id=(PROGRESS) role="status" data-events=(stream) { (events::live_progress(RecordCounts::default(), 0)) }
             noscript { p { "The live view requires JavaScript." } }
@@ -137,8 +137,9 @@ async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Marku
         return Ok(html! { p.empty { (reason) } });
     }
     let is_searching = !search.is_done() && remaining(&selector) > 0;
-    let stream = is_searching
-        .then(|| stream.with("resume", query::position(selector.counts, &search.cursor())));
+    let stream = is_searching.then(|| {
+        stream.with("resume", query::position(selector.counts, &search.cursor(), rows.topic_id))
+    });
     Ok(html! {
         p.facts id=(PROGRESS) role="status" data-events=[stream] { (rows::progress(&search, &selector, start)) }
         (table)

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use maud::{Markup, html};
-use ottla_client::admin::{AclOperation, IsolationLevel};
+use ottla_client::admin::AclOperation;
 use ottla_client::{Cluster, Producer, ProducerConfig, ProducerRecord, RecordHeader};
 use ottla_cluster_view::format::{count, pluralize};
-use ottla_cluster_view::records::{
-    EncodeError, Encoder, Field, Format, Record, Search, Source, StartPosition, has_schema_id,
-};
+use ottla_cluster_view::records::{Encoder, Field, Format, Record};
 use ottla_cluster_view::text::visible;
 
 use super::query::is_live;
@@ -189,28 +187,13 @@ async fn encoder(
         return Ok(Encoder::plain(format));
     };
     let is_legacy = context.config().has_legacy_avro_bytes(&topic.name);
-    let error = match Encoder::latest(registry.registry_config(), &topic.name, field).await {
-        Ok(encoder) => return Ok(encoder.with_legacy_avro_bytes(is_legacy)),
-        Err(error) => error,
-    };
-    // If the topic's last record has no schema, assume that the topic does not use the registry.
-    if matches!(error, EncodeError::RegistryUnavailable(_)) {
-        let isolation = IsolationLevel::ReadCommitted;
-        let source = Source {
-            admin: context.admin().clone(),
-            topic: topic.metadata.clone(),
-            partition: None,
-            isolation,
-        };
-        let last = Search::first(&source, StartPosition::Newest).await;
-        if last.is_ok_and(|last| last.is_none_or(|last| !has_schema_id(&last, field))) {
-            return Ok(Encoder::plain(Format::Text));
-        }
-    }
-    Err(PageError::invalid_input(format!("Nothing was written: {error}.")).hint(
-        "See the Schemas page for details, or to log in to the registry. To write without a \
+    let found = Encoder::latest(registry.registry_config(), &topic.name, field).await;
+    found.map(|encoder| encoder.with_legacy_avro_bytes(is_legacy)).map_err(|error| {
+        PageError::invalid_input(format!("Nothing was written: {error}.")).hint(
+            "See the Schemas page for details, or to log in to the registry. To write without a \
              schema, choose Write as: Text.",
-    ))
+        )
+    })
 }
 
 /// Encodes the submitted values. All values are validated before any is written.
@@ -238,13 +221,14 @@ fn values(context: &RequestContext, encoder: &Encoder) -> Result<Vec<Option<Byte
 
 fn headers(lines: &str) -> Result<Vec<RecordHeader>, PageError> {
     let header = |line: &str| {
-        let (name, text) = line
-            .split_once(['=', ':'])
-            .ok_or_else(|| invalid_field("Headers", &format!("{line} is not name=text")))?;
-        Ok(RecordHeader {
-            key: name.trim().to_owned().into(),
-            value: Some(text.trim().to_owned().into()),
-        })
+        let (name, text) =
+            line.split_once('=').filter(|(name, _)| name.trim() == *name).ok_or_else(|| {
+                invalid_field(
+                    "Headers",
+                    &format!("{line} is not name=text, without spaces around the name"),
+                )
+            })?;
+        Ok(RecordHeader { key: name.to_owned().into(), value: Some(text.to_owned().into()) })
     };
     lines.lines().filter(|line| !line.trim().is_empty()).map(header).collect()
 }

@@ -1,5 +1,6 @@
 //! Parses a record search from the URL.
 
+use ottla_client::Uuid;
 use ottla_client::admin::IsolationLevel;
 use ottla_cluster_view::records::{
     Cursor, Format, RecordCounts, Search, Selector, Source, StartPosition,
@@ -8,7 +9,7 @@ use ottla_cluster_view::services::Service;
 use ottla_cluster_view_sql::Filter;
 
 use crate::error::PageError;
-use crate::pages::topic::Topic;
+use crate::pages::topic::{Topic, recreated};
 use crate::parts::address::PageUrl;
 use crate::request_context::RequestContext;
 
@@ -23,6 +24,8 @@ pub(super) struct Query {
     pub(super) start: StartPosition,
     pub(super) cursor: Cursor,
     pub(super) selector: Selector,
+    /// Whether a live view resumes in a topic that has replaced the one that it was showing.
+    pub(super) is_new_topic: bool,
 }
 
 impl Query {
@@ -41,13 +44,23 @@ impl Query {
             start,
             cursor: Cursor::parse(context.text(CURSOR)).ok_or_else(invalid_position)?,
             selector: selector(context, topic, filter)?,
+            is_new_topic: false,
         };
         if is_live(context) {
             (query.start, query.cursor) = Default::default();
         }
         if let Some(position) = context.parameter("resume") {
+            let own_id = topic.metadata.topic_id.to_string();
+            let (position, topic_id) = position.split_once('~').unwrap_or((position, &own_id));
             (query.selector.counts, query.cursor) =
                 parse_position(position).ok_or_else(invalid_position)?;
+            query.is_new_topic = topic_id != own_id;
+        }
+        if query.is_new_topic {
+            if !is_live(context) {
+                return Err(recreated());
+            }
+            query.cursor = query.source.beginning();
         }
         Ok(query)
     }
@@ -119,8 +132,9 @@ pub(super) fn with_format(address: PageUrl, format: &str) -> PageUrl {
 pub(super) fn position(
     RecordCounts { read, matched, undecoded }: RecordCounts,
     cursor: &Cursor,
+    topic_id: Uuid,
 ) -> String {
-    format!("{read}-{matched}-{undecoded}-{cursor}")
+    format!("{read}-{matched}-{undecoded}-{cursor}~{topic_id}")
 }
 
 fn parse_position(position: &str) -> Option<(RecordCounts, Cursor)> {

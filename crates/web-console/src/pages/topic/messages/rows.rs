@@ -1,6 +1,7 @@
 //! Markup for record rows and status lines, shared by the page and its event stream.
 
 use maud::{Markup, html};
+use ottla_client::Uuid;
 use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::records::{Content, Payload, Record, Search, Selector, StartPosition};
 use ottla_cluster_view::text::{prefix, visible};
@@ -8,6 +9,7 @@ use ottla_cluster_view::text::{prefix, visible};
 use super::query::{CURSOR, with_format, with_search};
 use crate::pages::topic::Topic;
 use crate::parts::address::{PageUrl, UrlBuilder};
+use crate::parts::form::TOPIC_ID;
 use crate::parts::values::{exact_time, time};
 use crate::request_context::RequestContext;
 
@@ -26,6 +28,8 @@ pub(super) const NEXT_PAGE: &str = "onward";
 pub(super) struct Rows {
     urls: UrlBuilder,
     topic: String,
+    /// The topic that the offsets in the links refer to.
+    pub(super) topic_id: Uuid,
     format: String,
     /// The first page of this search.
     list: PageUrl,
@@ -36,6 +40,7 @@ impl Rows {
         Self {
             urls: context.urls().clone(),
             topic: topic.name.to_string(),
+            topic_id: topic.metadata.topic_id,
             format: context.text("format").to_owned(),
             list: with_search(context, context.urls().topic(&topic.name)),
         }
@@ -47,7 +52,7 @@ impl Rows {
 
     pub(super) fn row(&self, record: &Record) -> Markup {
         let record_url = self.urls.record(&self.topic, record.partition, record.offset);
-        let record_url = with_format(record_url, &self.format);
+        let record_url = with_format(record_url, &self.format).with(TOPIC_ID, self.topic_id);
         let expanded_url =
             self.urls.page(&["topics", &self.topic, "expanded"]).with_query_of(&record_url);
         html! {
@@ -75,7 +80,7 @@ impl Rows {
     ) -> Markup {
         let is_full = selector.counts.matched >= ROWS_MAX as u64;
         let next = html! {
-            a.button href=(self.list.clone().with(CURSOR, search.cursor())) {
+            a.button href=(self.list.clone().with(CURSOR, search.cursor()).with(TOPIC_ID, self.topic_id)) {
                 @if !is_full { "Continue searching" } @else if start == StartPosition::Newest { "Older" } @else { "Newer" }
             }
         };
