@@ -85,6 +85,8 @@ pub struct ValidatedBatches {
     pub(crate) batches: Vec<ValidatedBatch>,
     pub(crate) now_ms: i64,
     pub(crate) requires_known_producer: bool,
+    /// The batches below this offset are copies of records that were produced at an unknown time.
+    pub(crate) copied_below: i64,
 }
 
 impl ValidatedBatches {
@@ -168,6 +170,7 @@ impl AppendPolicy {
             bytes: records,
             now_ms,
             requires_known_producer: false,
+            copied_below: 0,
         })
     }
 
@@ -297,6 +300,7 @@ impl AppendPolicy {
             bytes: records,
             now_ms,
             requires_known_producer: false,
+            copied_below: 0,
         })
     }
 

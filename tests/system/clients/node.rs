@@ -35,8 +35,8 @@ impl Node {
     pub fn start_with_options(options: &str, settings: &[&str]) -> Node {
         let mut setup = Setup::at(free_address()).env("KAFKA_OPTS", options);
         setup.change("group.initial.rebalance.delay.ms", 0);
-        // `write` uses timestamps from 1970, so the first retention run would delete the records
-        // during a slow test.
+        // `write` uses timestamps from 1970, so with a chosen retention, the first retention run
+        // would delete the records during a slow test.
         setup.change("log.initial.task.delay.ms", 3_600_000);
         for setting in settings {
             let (key, value) = setting.split_once('=').expect("a setting is KEY=VALUE");

@@ -183,7 +183,11 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
 #[tokio::test]
 async fn retention_waits_for_a_table_that_cannot_be_written() {
     let [catalog] = free_addresses();
-    let eager = ["log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0"];
+    let eager = [
+        "log.retention.check.interval.ms=50",
+        "log.initial.task.delay.ms=0",
+        "log.retention.hours=168",
+    ];
     let lake = IcebergNode::start(catalog, &eager.map(str::to_owned), "");
     // No writer can be opened with these two modes.
     let unwritable = [("ottla.iceberg.mode", "raw"), ("ottla.iceberg.write.mode", "debezium")];

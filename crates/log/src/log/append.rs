@@ -178,9 +178,22 @@ impl Log {
         leader_epoch: LeaderEpoch,
         now_ms: i64,
     ) -> std::result::Result<AppendInfo, AppendError> {
+        self.append_replicated(records, leader_epoch, i64::MAX, now_ms)
+    }
+
+    /// Like [`Log::append_fetched`], for a follower. Records at or after the leader's high watermark
+    /// have just been produced, so retention treats them as the leader does.
+    pub fn append_replicated(
+        &mut self,
+        records: Bytes,
+        leader_epoch: LeaderEpoch,
+        leader_high_watermark: i64,
+        now_ms: i64,
+    ) -> std::result::Result<AppendInfo, AppendError> {
         self.require(Requirement::FreeSpace)?;
         let policy = self.append_policy();
         let mut batches = policy.validate(records, AppendOrigin::Replication, now_ms)?;
+        batches.copied_below = leader_high_watermark;
         if let [.., previous, last] = &batches.batches[..]
             && previous.header.next_offset() < last.header.base_offset
         {
@@ -360,9 +373,8 @@ impl Log {
         let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
             return Ok(self.nothing_appended());
         };
-        let bytes = self.mutate(Requirement::FreeSpace, |log| {
-            log.write_in_chunks(&batches.bytes, kept, batches.now_ms)
-        })?;
+        let bytes =
+            self.mutate(Requirement::FreeSpace, |log| log.write_in_chunks(batches, kept))?;
         Ok(AppendInfo {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),
@@ -459,15 +471,14 @@ impl Log {
         }
     }
 
-    /// Writes the consecutive batches in `bytes`, using one write for as many as fit in a segment.
+    /// Writes `kept`, a prefix of `batches`, using one write for as many as fit in a segment.
     fn write_in_chunks(
         &mut self,
-        bytes: &Bytes,
-        batches: &[ValidatedBatch],
-        now_ms: i64,
+        batches: &ValidatedBatches,
+        kept: &[ValidatedBatch],
     ) -> Result<u64> {
         let segment_bytes = u64::try_from(self.config.segment_bytes).unwrap_or(0);
-        let mut rest = batches;
+        let mut rest = kept;
         let mut position = 0;
         while !rest.is_empty() {
             let mut room = segment_bytes.saturating_sub(self.active().bytes());
@@ -483,8 +494,11 @@ impl Log {
                 len += batch.header.size();
                 count += 1;
             }
-            let piece = &bytes[position..position + len];
-            self.write([piece, &[]], &rest[..count], now_ms)?;
+            let piece = &batches.bytes[position..position + len];
+            self.write([piece, &[]], &rest[..count], batches.now_ms)?;
+            if rest[count - 1].header.last_offset() < batches.copied_below {
+                self.active_mut().count_as_copied(len as u64);
+            }
             rest = &rest[count..];
             position += len;
         }

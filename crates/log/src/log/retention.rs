@@ -42,6 +42,8 @@ struct UnreadTimes {
     active_base: i64,
     /// Reading ends with the first segment that has this timestamp or a later one.
     kept_from_ms: i64,
+    /// Whether a segment's modification time counts even if it has timestamps.
+    counts_from_append: bool,
 }
 
 impl<Lock: LogLock> LogSteps<'_, Lock> {
@@ -103,15 +105,23 @@ impl UnreadTimes {
         for reader in &self.readers {
             let has_timestamps = reader.largest()?.timestamp >= 0;
             reader.release();
-            if reader.base_offset() < self.active_base && !has_timestamps {
+            if reader.base_offset() < self.active_base
+                && (self.counts_from_append || !has_timestamps)
+            {
                 reader.cache_modified_ms()?;
             }
-            if reader.retention_timestamp()? >= self.kept_from_ms {
+            if !is_expired(reader, self.kept_from_ms, self.counts_from_append)? {
                 break;
             }
         }
         Ok(())
     }
+}
+
+/// Returns true if all of a segment's records are older than `kept_from_ms`.
+fn is_expired(segment: &Segment, kept_from_ms: i64, counts_from_append: bool) -> Result<bool> {
+    Ok(segment.retention_timestamp()? < kept_from_ms
+        && (!counts_from_append || segment.latest_time()? < kept_from_ms))
 }
 
 impl Log {
@@ -133,7 +143,7 @@ impl Log {
             return Ok(Selection::Nothing);
         };
         if let DeletionReason::Time { retention_ms, .. } = reason
-            && let Some(unread) = self.unread_times(now_ms.saturating_sub(retention_ms))
+            && let Some(unread) = self.unread_times(now_ms, retention_ms)
         {
             return Ok(Selection::Unread(unread));
         }
@@ -165,22 +175,34 @@ impl Log {
         }
     }
 
-    /// Returns the oldest segments that may have expired, but whose timestamps are not cached.
-    fn unread_times(&self, kept_from_ms: i64) -> Option<UnreadTimes> {
+    /// Returns true if this time limit also counts from the last append. A shorter
+    /// `local.retention.ms` does not.
+    fn counts_from_append(&self, retention_ms: i64) -> bool {
+        self.config.retention_counts_from_append && retention_ms == self.config.retention_ms
+    }
+
+    /// Returns the oldest segments that may have expired, but whose times are not cached.
+    fn unread_times(&self, now_ms: i64, retention_ms: i64) -> Option<UnreadTimes> {
+        let kept_from_ms = now_ms.saturating_sub(retention_ms);
+        let counts_from_append = self.counts_from_append(retention_ms);
         let active_base = self.active().base_offset();
+        let may_be_old = |time: Option<i64>| time.is_none_or(|time| time < kept_from_ms);
         let may_have_expired = |segment: &&Segment| {
-            segment.cached_retention_timestamp().is_none_or(|timestamp| timestamp < kept_from_ms)
+            may_be_old(segment.cached_retention_timestamp())
+                && (!counts_from_append || may_be_old(segment.cached_modified_ms()))
         };
         let is_unread = |segment: &&Segment| {
             if segment.base_offset() == active_base {
                 return segment.cached_largest().is_none();
             }
             segment.cached_retention_timestamp().is_none()
+                || (counts_from_append && segment.cached_modified_ms().is_none())
         };
         let committed = self.segments.range(..self.high_watermark).map(|(_, segment)| &**segment);
         let unread = committed.take_while(may_have_expired).filter(is_unread);
         let readers: Vec<Segment> = unread.take(READERS_MAX).map(Segment::reader).collect();
-        (!readers.is_empty()).then_some(UnreadTimes { readers, active_base, kept_from_ms })
+        let unread = UnreadTimes { readers, active_base, kept_from_ms, counts_from_append };
+        (!unread.readers.is_empty()).then_some(unread)
     }
 
     /// Moves the log start offset past the segments to which `reason` applies. Returns false if
@@ -271,7 +293,8 @@ impl Log {
                 }
             }
             DeletionReason::Time { now_ms, retention_ms } => {
-                now_ms.saturating_sub(segment.retention_timestamp()?) > *retention_ms
+                let kept_from_ms = now_ms.saturating_sub(*retention_ms);
+                is_expired(segment, kept_from_ms, self.counts_from_append(*retention_ms))?
             }
         })
     }

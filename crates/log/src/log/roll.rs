@@ -72,6 +72,10 @@ impl Log {
     pub(super) fn roll_at(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         let is_synced = matches!(self.roll_sync.take(), Some(RollSync::Done));
         self.active_mut().seal()?;
+        // The hold for a table counts from the modification time, and must not be shortened.
+        if self.config.retention_counts_from_append && self.config.table_hold_ms == 0 {
+            self.active().date_back_if_copied()?;
+        }
         let replaced = self.segments.get(&base_offset).is_some_and(|segment| segment.bytes() > 0);
         if replaced || base_offset < self.active().base_offset() {
             let detail = format!("a segment at {base_offset} would overlap others");

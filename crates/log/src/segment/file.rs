@@ -228,6 +228,11 @@ impl LazyFile {
         modified_ms.ok_or_else(|| self.name.io_error("stat")(ErrorKind::NotFound.into()))
     }
 
+    pub(crate) fn set_modified_ms(&self, modified_ms: i64) -> Result<()> {
+        let disk = &self.name.location.disk;
+        disk.set_modified(&self.path(), modified_ms).map_err(self.name.io_error("date"))
+    }
+
     fn metadata(&self, path: &Path) -> Result<Option<Metadata>> {
         match self.name.location.disk.metadata(path) {
             Ok(metadata) => Ok(Some(metadata)),

@@ -1,6 +1,7 @@
 //! A log segment: one `.log` file and its indexes.
 //!
 //! The offset and time indexes are only hints: a search verifies the batch that an entry points to.
+mod append_time;
 mod entries;
 mod file;
 mod index_bytes;

@@ -150,6 +150,7 @@ impl Segment {
         self.offset_index.truncate_to(offset)?;
         self.time_index.truncate_to(offset)?;
         self.bytes = location.position;
+        self.copied_bytes = self.copied_bytes.min(self.bytes);
         Ok(true)
     }
 

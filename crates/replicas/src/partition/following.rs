@@ -164,7 +164,8 @@ impl Partition {
                     {
                         return Err(FollowerError::EndsInsideBatch.into());
                     }
-                    log.append_fetched(fetched.records, leader_epoch, now_ms)?;
+                    let high_watermark = fetched.high_watermark;
+                    log.append_replicated(fetched.records, leader_epoch, high_watermark, now_ms)?;
                 }
                 let new_end = log.log_end_offset();
                 let lag = fetched.high_watermark.saturating_sub(new_end).max(0);

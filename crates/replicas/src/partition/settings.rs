@@ -151,6 +151,7 @@ impl EffectiveConfig<'_> {
             segment_jitter_ms: self.number(topic::SEGMENT_JITTER_MS),
             segment_index_bytes: self.int(topic::SEGMENT_INDEX_BYTES),
             retention_ms: self.number(topic::RETENTION_MS),
+            retention_counts_from_append: self.is_built_in_default(topic::RETENTION_MS),
             retention_bytes: self.number(topic::RETENTION_BYTES),
             flush_messages: self.number(topic::FLUSH_MESSAGES),
             flush_ms: self.number(topic::FLUSH_MS),
@@ -198,6 +199,11 @@ impl EffectiveConfig<'_> {
 
     fn string<T>(&self, setting: TopicSetting<T>) -> String {
         resolve::topic_value(setting.entry(), self.overrides, self.layers).trim().to_owned()
+    }
+
+    fn is_built_in_default<T>(&self, setting: TopicSetting<T>) -> bool {
+        let layers = resolve::topic(setting.entry(), self.overrides, self.layers);
+        layers.first().is_none_or(|layer| layer.source == resolve::ConfigSource::Default)
     }
 
     fn parsed<Number: std::str::FromStr, T>(&self, setting: TopicSetting<T>) -> Number {
@@ -279,8 +285,20 @@ mod tests {
     #[test]
     fn defaults_match_the_log_config() {
         // A log outside a partition, such as the metadata log, decides by itself when to sync.
-        let log = Arc::new(LogConfig { durability: Durability::Auto, ..LogConfig::default() });
+        let log = Arc::new(LogConfig {
+            durability: Durability::Auto,
+            retention_counts_from_append: true,
+            ..LogConfig::default()
+        });
         assert_eq!(settings(&[], &[]), TopicSettings { log, ..TopicSettings::default() });
+    }
+
+    #[test]
+    fn chosen_retention_counts_only_from_timestamps() {
+        let of_topic = settings(&[("retention.ms", "604800000")], &[]);
+        let of_broker = settings(&[], &[("log.retention.hours", "168")]);
+        assert!(!of_topic.log.retention_counts_from_append);
+        assert!(!of_broker.log.retention_counts_from_append);
     }
 
     #[test]

@@ -392,8 +392,14 @@ impl Log {
             bounds,
             epochs_known_to: scope.epochs_known_to,
         };
+        // A scan adds no records, so it must not postpone the segment's expiration.
+        let keeps_time = self.config.retention_counts_from_append;
+        let modified_ms = keeps_time.then(|| segment.modified_ms().ok()).flatten();
         let cut = recovery.run(segment)?;
         let sealed = segment.seal();
+        if let Some(modified_ms) = modified_ms {
+            segment.set_modified_ms(modified_ms);
+        }
         self.tolerate_full_disk(sealed)?;
         self.unsynced.names = true;
         Ok(cut)

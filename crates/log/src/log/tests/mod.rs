@@ -1,5 +1,6 @@
 //! Partition log tests on an in-memory disk.
 mod append;
+mod append_time;
 mod crash;
 mod damage;
 mod descriptors;

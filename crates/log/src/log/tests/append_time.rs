@@ -1,0 +1,67 @@
+//! Tests for retention that counts from the time at which records were produced.
+use ottla_ids::LeaderEpoch;
+
+use super::*;
+
+const RETENTION_MS: i64 = 1000;
+const OLD: i64 = NOW - 30 * RETENTION_MS;
+
+/// Opens a log with four batches per segment. The disk dates its files `NOW`.
+fn open_small(disk: &MemoryDisk, counts_from_append: bool) -> Log {
+    open_with(disk, |_, config| {
+        config.segment_bytes = 90 * 4;
+        config.segment_index_bytes = 4096;
+        config.retention_ms = RETENTION_MS;
+        config.retention_counts_from_append = counts_from_append;
+    })
+}
+
+fn new_disk() -> MemoryDisk {
+    MemoryDisk::new(1).with_file_time(NOW)
+}
+
+/// Returns twelve batches with old timestamps, from offset 0 on.
+fn old_batches() -> impl Iterator<Item = Bytes> {
+    (0..12).map(|base_offset| {
+        let options =
+            BatchOptions { base_offset, partition_leader_epoch: 0, ..BatchOptions::default() };
+        batch_with(options, &[OLD])
+    })
+}
+
+fn start_after_retention(log: &mut Log, now_ms: i64) -> i64 {
+    log.update_high_watermark(12).unwrap();
+    log.delete_old_segments(now_ms).unwrap();
+    log.log_start_offset()
+}
+
+#[test]
+fn old_timestamps_expire_after_the_append_only_with_the_setting() {
+    for (counts_from_append, start) in [(true, 0), (false, 12)] {
+        let mut log = open_small(&new_disk(), counts_from_append);
+        for _ in 0..12 {
+            append(&mut log, batch(&[OLD]));
+        }
+        assert_eq!(start_after_retention(&mut log, NOW + RETENTION_MS), start);
+        assert_eq!(start_after_retention(&mut log, NOW + RETENTION_MS + 1), 12);
+    }
+}
+
+#[test]
+fn copied_segments_expire_by_their_timestamps_and_replicated_ones_do_not() {
+    for (leader_high_watermark, start, start_after_restart) in [(0, 0, 0), (6, 4, 4), (12, 12, 8)] {
+        for (restarts, expected) in [(false, start), (true, start_after_restart)] {
+            let disk = new_disk();
+            let mut log = open_small(&disk, true);
+            for records in old_batches() {
+                log.append_replicated(records, LeaderEpoch(0), leader_high_watermark, NOW).unwrap();
+            }
+            if restarts {
+                log.flush(NOW).unwrap();
+                drop(log);
+                log = open_small(&disk, true);
+            }
+            assert_eq!(start_after_retention(&mut log, NOW), expected, "{leader_high_watermark}");
+        }
+    }
+}
