@@ -135,8 +135,9 @@ impl SharePartition {
             next = last + 1;
             if deliveries >= acquired.limits.deliveries_max {
                 // The delivery limit was lowered since the last delivery.
-                self.window
-                    .update(first, last, |run| release_run(run, &acquired.limits, acquired.now));
+                self.end_deliveries(first, last, |run| {
+                    Some(release_run(run, &acquired.limits, acquired.now))
+                });
                 self.is_due = true;
                 continue;
             }

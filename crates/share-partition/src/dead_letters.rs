@@ -5,9 +5,12 @@
 //! afterward. The first step guarantees that a record in the dead-letter queue is never
 //! redelivered. The second lets a new leader find the dead-letter records that its predecessor may
 //! not have written, so each is written at least once.
+//!
+//! A group without a dead-letter queue *drops* such a record. It is archived at once, and kept in
+//! a list for the leader to report.
 
 use crate::share_partition::SharePartition;
-use crate::window::RecordState;
+use crate::window::{DeliveryOutcome, RecordState, Run};
 
 /// Why the group gave up on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +19,7 @@ pub enum DeadLetterCause {
     DeliveryLimit,
 }
 
-/// A contiguous range of records that need dead-letter records.
+/// A contiguous range of records that the group has given up on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UndeliverableRange {
     pub first_offset: i64,
@@ -55,5 +58,34 @@ impl SharePartition {
             run.is_unsaved = true;
         });
         self.is_due = true;
+    }
+
+    /// Returns the records that were dropped since the last call. Call this after each successful
+    /// write, so that the in-flight window bounds their number.
+    pub fn take_dropped(&mut self) -> Vec<UndeliverableRange> {
+        std::mem::take(&mut self.dropped)
+    }
+
+    /// Changes the runs from `first` to `last`. `change` returns the outcome of a delivery that it
+    /// ends.
+    pub(crate) fn end_deliveries(
+        &mut self,
+        first: i64,
+        last: i64,
+        mut change: impl FnMut(&mut Run) -> Option<DeliveryOutcome>,
+    ) {
+        let dropped = &mut self.dropped;
+        let mut first_offset = first;
+        self.window.update(first, last, |run| {
+            if let Some(DeliveryOutcome::Dropped(cause)) = change(run) {
+                dropped.push(UndeliverableRange {
+                    first_offset,
+                    last_offset: run.last,
+                    delivery_count: run.deliveries,
+                    cause,
+                });
+            }
+            first_offset = run.last + 1;
+        });
     }
 }

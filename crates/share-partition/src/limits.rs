@@ -63,7 +63,7 @@ impl Limits {
         if self.has_dead_letters {
             DeliveryOutcome::Archiving(cause)
         } else {
-            DeliveryOutcome::Archived
+            DeliveryOutcome::Dropped(cause)
         }
     }
 
@@ -81,7 +81,7 @@ impl Limits {
             }
             DeliveryOutcome::Acknowledged => RecordState::Acknowledged,
             DeliveryOutcome::Archiving(cause) => RecordState::Archiving(cause),
-            DeliveryOutcome::Archived => RecordState::Archived,
+            DeliveryOutcome::Dropped(_) | DeliveryOutcome::Archived => RecordState::Archived,
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_time::MonotonicTime;
 
+use crate::dead_letters::UndeliverableRange;
 use crate::limits::Limits;
 use crate::order::{FormerLocks, Keys};
 use crate::storage::{PendingWrite, release_run};
@@ -31,6 +32,8 @@ pub struct SharePartition {
     pub(crate) out: Option<PendingWrite>,
     /// Whether there are changes for the next write.
     pub(crate) is_due: bool,
+    /// See [`SharePartition::take_dropped`].
+    pub(crate) dropped: Vec<UndeliverableRange>,
 }
 
 impl SharePartition {
@@ -93,17 +96,21 @@ impl SharePartition {
         let mut is_ready = self.former_locks.take_if(|locks| locks.until <= now).is_some();
         while let Some((_, first)) = self.window.first_timer().filter(|(time, _)| *time <= now) {
             let last = self.window.at(first).expect("every timer belongs to a run").1.last;
-            self.window.update(first, last, |run| match &mut run.state {
+            self.end_deliveries(first, last, |run| match &mut run.state {
                 RecordState::Available { from } => {
                     *from = None;
                     is_ready = true;
+                    None
                 }
                 // The pending acknowledgment's write determines the outcome.
-                RecordState::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
+                RecordState::Acquired(lock) if lock.outcome.is_some() => {
+                    lock.until = None;
+                    None
+                }
                 _ => {
-                    release_run(run, &limits, now);
                     is_due = true;
                     is_ready = true;
+                    Some(release_run(run, &limits, now))
                 }
             });
         }
@@ -169,10 +176,13 @@ impl SharePartition {
             .map(|(first, run)| (first, run.last))
             .collect();
         for (first, last) in &blocked {
-            self.window.update(*first, *last, |run| match &mut run.state {
+            self.end_deliveries(*first, *last, |run| match &mut run.state {
                 // The pending acknowledgment's write determines the outcome.
-                RecordState::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
-                _ => release_run(run, &limits, now),
+                RecordState::Acquired(lock) if lock.outcome.is_some() => {
+                    lock.until = None;
+                    None
+                }
+                _ => Some(release_run(run, &limits, now)),
             });
         }
         self.is_due |= !blocked.is_empty();

@@ -7,7 +7,7 @@ use crate::limits::Limits;
 use crate::order::Keys;
 use crate::share_partition::SharePartition;
 use crate::stored_bounds::StoredBounds;
-use crate::window::{PendingAcknowledgement, RecordState, Run, Window};
+use crate::window::{DeliveryOutcome, PendingAcknowledgement, RecordState, Run, Window};
 
 /// The stored start offset of a share partition whose leader has not chosen one yet.
 pub const NO_START_OFFSET: i64 = -1;
@@ -141,6 +141,7 @@ impl SharePartition {
             next_write: 0,
             out: None,
             is_due: false,
+            dropped: Vec::new(),
         }
     }
 
@@ -195,9 +196,10 @@ impl SharePartition {
             if first > last {
                 continue;
             }
-            self.window.update(first, last, |run| {
-                end_write(run, number, is_stored, &limits, now);
+            self.end_deliveries(first, last, |run| {
+                let ending = end_write(run, number, is_stored, &limits, now);
                 is_due |= run.is_unsaved;
+                ending
             });
         }
         self.is_due |= is_due;
@@ -234,28 +236,40 @@ impl SharePartition {
     }
 }
 
-/// Applies a write's result to the records it covered.
-fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: MonotonicTime) {
+/// Applies a write's result to the records it covered. Returns the outcome if their delivery ends.
+fn end_write(
+    run: &mut Run,
+    number: u64,
+    is_stored: bool,
+    limits: &Limits,
+    now: MonotonicTime,
+) -> Option<DeliveryOutcome> {
     let RecordState::Acquired(lock) = &mut run.state else {
         run.is_unsaved |= !is_stored;
-        return;
+        return None;
     };
     match lock.outcome.filter(|outcome| outcome.write == number) {
         Some(PendingAcknowledgement { ending, .. }) if is_stored => {
             run.state = limits.state_after(ending, run.deliveries, now);
+            Some(ending)
         }
-        Some(_) if lock.until.is_some() => lock.outcome = None,
-        Some(_) => release_run(run, limits, now),
+        Some(_) if lock.until.is_some() => {
+            lock.outcome = None;
+            None
+        }
+        Some(_) => Some(release_run(run, limits, now)),
         // The record was released and reacquired in the meantime.
-        None => {}
+        None => None,
     }
 }
 
 /// Ends a delivery without an acknowledgment. The records become available again unless they have
 /// reached the delivery limit.
-pub(crate) fn release_run(run: &mut Run, limits: &Limits, now: MonotonicTime) {
-    run.state = limits.state_after(limits.released(run.deliveries), run.deliveries, now);
+pub(crate) fn release_run(run: &mut Run, limits: &Limits, now: MonotonicTime) -> DeliveryOutcome {
+    let ending = limits.released(run.deliveries);
+    run.state = limits.state_after(ending, run.deliveries, now);
     run.is_unsaved = true;
+    ending
 }
 
 fn push_range(ranges: &mut Vec<(i64, i64)>, first: i64, last: i64) {
@@ -327,5 +341,9 @@ mod tests {
             assert!(partition.complete_write(write.number, is_stored, expiry));
         }
         assert_eq!((partition.start_offset(), partition.has_unstored_changes()), (1, false));
+        let cause = DeadLetterCause::DeliveryLimit;
+        let dropped =
+            crate::UndeliverableRange { first_offset: 0, last_offset: 0, delivery_count: 1, cause };
+        assert_eq!(partition.take_dropped(), [dropped]);
     }
 }

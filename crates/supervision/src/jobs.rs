@@ -72,6 +72,8 @@ struct Failure {
     last_at: MonotonicTime,
     attempts: u64,
     error: String,
+    /// When the failure is forgotten, if no later attempt can resolve it.
+    expires_at: Option<MonotonicTime>,
 }
 
 impl JobMonitor {
@@ -93,7 +95,11 @@ impl JobMonitor {
     #[must_use]
     pub fn failing(&self) -> Vec<FailingJob> {
         let now = self.0.clock.monotonic_time();
-        let failures = self.0.failures.lock();
+        let mut failures = self.0.failures.lock();
+        failures.retain(|_, subjects| {
+            subjects.retain(|_, failure| failure.expires_at.is_none_or(|expiry| now < expiry));
+            !subjects.is_empty()
+        });
         let mut overdue: Vec<(&String, &Failure)> = failures
             .values()
             .flatten()
@@ -142,9 +148,17 @@ pub struct Job {
 impl Job {
     /// Records a failed attempt.
     pub fn failed(&self, subject: impl Display, error: impl Display) {
-        let mut error = error.to_string();
+        self.record_failure(subject.to_string(), error.to_string(), None);
+    }
+
+    /// Records a failure that is not retried. It is forgotten after `lifetime`, unless the subject
+    /// fails again.
+    pub fn gave_up(&self, subject: impl Display, error: impl Display, lifetime: Duration) {
+        self.record_failure(subject.to_string(), error.to_string(), Some(lifetime));
+    }
+
+    fn record_failure(&self, subject: String, mut error: String, lifetime: Option<Duration>) {
         error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));
-        let subject = subject.to_string();
         let now = self.monitor.0.clock.monotonic_time();
 
         let mut failures = self.monitor.0.failures.lock();
@@ -154,8 +168,10 @@ impl Job {
             last_at: now,
             attempts: 0,
             error: String::new(),
+            expires_at: None,
         });
         failure.last_at = now;
+        failure.expires_at = lifetime.map(|lifetime| now + lifetime);
         failure.attempts += 1;
         failure.error = error;
     }
@@ -285,6 +301,19 @@ mod tests {
         clock.advance(JobKind::GRACE);
         job.finish_round([("t-1", "denied"), ("t-2", "denied")]);
         assert_eq!(monitor.failing()[0].subjects, ["t-1"]);
+    }
+
+    #[test]
+    fn failure_without_a_retry_expires() {
+        let (monitor, clock) = monitor();
+        let job = monitor.job(&COPY);
+        for _ in 0..2 {
+            job.gave_up("t-0", "lost", 2 * JobKind::GRACE);
+            clock.advance(JobKind::GRACE);
+            assert_eq!(monitor.failing()[0].subjects, ["t-0"]);
+        }
+        clock.advance(JobKind::GRACE);
+        assert_eq!(monitor.failing(), []);
     }
 
     #[test]

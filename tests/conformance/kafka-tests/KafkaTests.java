@@ -100,6 +100,9 @@ public final class KafkaTests {
                 "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithRejectAck",
                 "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithReleaseAck")),
         Map.entry(
+            "expects a share group to deliver aborted records by default",
+            List.of("ShareConsumerTest.testControlRecordsSkipped")),
+        Map.entry(
             "expects that a standby task is closed before it becomes active, which Kafka 4.4 no longer has it do",
             List.of("RestoreIntegrationTest.shouldRecycleStateFromStandbyTaskPromotedToActiveTaskAndNotRestore")),
         Map.entry(

@@ -116,19 +116,19 @@ fn share_group_settings_are_shown_and_changed() {
         .assert_not_contains("consumer.session.timeout.ms");
 
     let topic_field = format!("value.{TOPIC_SETTING}");
-    let changes = [("value.share.ordering", "key"), (&topic_field, "dlq.missing")];
+    let changes = [("value.share.ordering", "key"), (&topic_field, "unprefixed")];
     browser
         .post(SETTINGS_PAGE, "save", &changes)
         .assert_contains("--alter --group workers --add-config");
-    browser.await_text(SETTINGS_PAGE, "will drop undeliverable records: it does not exist");
-    browser.get(GROUP_PAGE).assert_contains("Ordering by key Dead-letter topic dlq.missing");
+    browser.await_text(SETTINGS_PAGE, "as its dead-letter topic: its name does not begin with");
+    browser.get(GROUP_PAGE).assert_contains("Ordering by key Dead-letter topic unprefixed");
     browser
         .post(SETTINGS_PAGE, "save", &[("value.share.delivery.count.limit", "99")])
         .assert_contains("INVALID_CONFIG");
     browser.post(SETTINGS_PAGE, "save", &[(&topic_field, "dlq.jobs")]);
     browser
         .await_text(DEAD_LETTERS_PAGE, "no new dead-letter records")
-        .assert_not_contains("will drop");
+        .assert_not_contains("cannot use");
 }
 
 #[test]

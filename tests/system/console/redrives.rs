@@ -101,6 +101,9 @@ fn a_redrive_waits_for_an_open_transaction_and_skips_its_aborted_record() {
     let tools = Tools::at(&setup, setup.address().port(), "");
     let client = records::at(&setup.address().to_string());
     create_queue(&tools, &client, 1);
+    let uncommitted = "share.isolation.level=read_uncommitted";
+    let arguments = ["--alter", "--group", "workers", "--add-config", uncommitted];
+    tools.run("configs", &arguments).expect("the change succeeds");
     let config = ProducerConfig::from_pairs(with_setting(&client, "transactional.id", "payments"));
     let runtime = Runtime::new().expect("the runtime starts");
     let producer = runtime.block_on(async {

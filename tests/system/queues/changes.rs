@@ -42,19 +42,35 @@ async fn upgrade_to_share_version_2_applies_to_records_in_flight() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_dead_letter_topic_is_created() {
+    let queue = Queue::start(1);
+    queue.configure(EARLIEST);
+    assert_eq!(queue.configure(&format!("{DEAD_LETTER_TOPIC}=dlq.new")), "");
+    queue.send(0, "bad").await;
+    let mut member = queue.member().await;
+    let records = take(&mut member, &["bad"]).await;
+    commit(&mut member, &records, AcknowledgeType::Reject).await;
+    let read = ["console-consumer", "--bootstrap-server", &queue.servers()].map(str::to_owned);
+    let options = "--topic dlq.new --from-beginning --max-messages 1 --timeout-ms 60000 \
+                   --command-property allow.auto.create.topics=false";
+    let output = queue.setup.command().args(read).args(options.split(' ')).output();
+    assert_eq!(output.expect("the tool starts").stdout, b"null\n");
+}
+
 #[test]
 fn tool_and_log_warn_of_a_dead_letter_topic_that_cannot_work() {
     let queue = Queue::start(1);
     let warns = |topic: &str, problem: &str| {
-        let start = format!("share group {GROUP} cannot use {topic} as its dead-letter topic");
-        let warning = format!("{start} and will drop undeliverable records: {problem}");
+        let warning =
+            format!("share group {GROUP} cannot use {topic} as its dead-letter topic: {problem}");
         let printed = queue.configure(&format!("{DEAD_LETTER_TOPIC}={topic}"));
         assert!(printed.contains(&warning), "{printed}");
-        queue.node.wait_for_output(&format!(
-            "{start}, and drops the records that it gives up on: {problem}"
-        ));
+        queue.node.wait_for_output(&warning);
     };
     warns("jobs-dlq", "its name does not begin with");
+    let no_creation = "--add-config errors.deadletterqueue.auto.create.topics.enable=false";
+    queue.tool("configs", &format!("--alter --broker-defaults {no_creation}"));
     warns("dlq.missing", "it does not exist");
     queue.tool("topics", "--create --topic dlq.plain");
     warns("dlq.plain", "it does not have errors.deadletterqueue.group.enable=true");

@@ -493,6 +493,14 @@ impl ShareLeader {
         self.waiters.changed();
     }
 
+    /// Returns the records that were archived without dead-letter records since the last call.
+    pub(super) fn take_dropped(&self) -> Vec<UndeliverableRange> {
+        match &mut *self.phase.lock() {
+            Phase::Active(active) => active.records.take_dropped(),
+            Phase::Loading(_) | Phase::Closed(_) => Vec::new(),
+        }
+    }
+
     /// Waits until dead-letter records are due, and returns the first `ranges_max` ranges that need
     /// them.
     pub(super) async fn undeliverable(

@@ -94,6 +94,9 @@ impl SharePartitionTask {
                     let written =
                         while_expiring_locks(leader, self.store().write(state_epoch, &write)).await;
                     leader.complete_write(write.number, written.map_err(error_for_members));
+                    if written.is_ok() {
+                        self.dead_letters.report_dropped(leader, &leader.take_dropped());
+                    }
                     if written == Err(ErrorCode::InvalidRequest) {
                         // The state was deleted. A retry could write to a new group with the same
                         // name.

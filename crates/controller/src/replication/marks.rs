@@ -7,6 +7,7 @@
 //! | Key | Value |
 //! |---|---|
 //! | `ottla.automatic` | `true` if Ottla formed the cluster, or an operator has turned the feature on |
+//! | `ottla.formed` | See [`MetadataImage::was_formed_by_ottla`] |
 //! | `ottla.chosen.min.isr` | `true` once an operator has set the cluster-wide `min.insync.replicas` |
 //! | `ottla.topic.TOPIC_ID` | A list of `replicas` and `min.isr`: the [`Mark`] |
 

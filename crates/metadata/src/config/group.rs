@@ -5,6 +5,7 @@ use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::resolve::Values;
 use super::{GroupSetting, List};
+use crate::MetadataImage;
 
 /// The definition of a group setting.
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +13,18 @@ pub struct GroupKey {
     pub key: Key,
     /// The broker setting that supplies the default.
     pub synonym: Option<&'static str>,
+}
+
+impl GroupKey {
+    /// Returns the definition with the default that applies in this cluster.
+    #[must_use]
+    pub fn in_cluster(&self, image: &MetadataImage) -> Self {
+        if self.key.name == SHARE_ISOLATION_LEVEL.name() && image.was_formed_by_ottla() {
+            Self { key: self.key.or("read_committed"), ..*self }
+        } else {
+            *self
+        }
+    }
 }
 
 const fn number(
@@ -165,7 +178,8 @@ pub const SHARE_ISOLATION_LEVEL: GroupSetting<String> = other(
     Kind::String,
     "read_uncommitted",
     Rule::OneOf(&["read_committed", "read_uncommitted"]),
-    "Whether the share group reads records from uncommitted transactions.",
+    "Whether the share group reads the records of open and aborted transactions. In a cluster \
+     that Ottla 0.5.0 or later formed, the default is read_committed.",
 )
 .typed();
 

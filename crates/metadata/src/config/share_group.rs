@@ -50,7 +50,7 @@ impl ShareGroupConfig {
     pub fn for_group(group_id: &str, image: &MetadataImage, layers: Layers<'_>) -> Self {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
         let own = image.configs.get(&resource);
-        let values = GroupValues { overrides: own.map(AsRef::as_ref), layers };
+        let values = GroupValues { overrides: own.map(AsRef::as_ref), layers, image };
         let topic = values.text(group::ERRORS_DEADLETTERQUEUE_TOPIC_NAME);
         let has_dead_letters = !topic.is_empty() && dead_letters::are_supported(image);
         let copies_records = values.flag(group::ERRORS_DEADLETTERQUEUE_COPY_RECORD_ENABLE);
@@ -74,12 +74,14 @@ impl ShareGroupConfig {
 struct GroupValues<'a> {
     overrides: Option<&'a Values>,
     layers: Layers<'a>,
+    image: &'a MetadataImage,
 }
 
 impl GroupValues<'_> {
     fn text<T>(&self, setting: GroupSetting<T>) -> String {
-        let key = setting.key();
-        let layers = resolve::group(setting.entry(), self.overrides, self.layers);
+        let entry = setting.entry().in_cluster(self.image);
+        let key = &entry.key;
+        let layers = resolve::group(&entry, self.overrides, self.layers);
         let valid =
             resolve::effective_value(key, &layers).filter(|value| key.validate(value).is_ok());
         valid.unwrap_or_else(|| key.default.unwrap_or_default().to_owned())
@@ -161,5 +163,10 @@ mod tests {
         let others = ShareGroupConfig::for_group("other", &image, layers);
         assert_eq!(others.lock_duration, Duration::from_secs(20));
         assert_eq!(others.offset_reset, ShareOffsetReset::Latest);
+        assert!(!others.reads_committed, "an existing cluster should keep Kafka's default");
+
+        delta.apply(&MetadataImage::formation_record()).expect("the record applies cleanly");
+        let image = delta.image(Provenance { offset: 2, epoch: LeaderEpoch(1), timestamp_ms: 0 });
+        assert!(ShareGroupConfig::for_group("other", &image, layers).reads_committed);
     }
 }

@@ -71,8 +71,8 @@ impl ConfigResource {
         Self { kind: ResourceType::Broker, name: String::new() }
     }
 
-    /// Returns the resource in which the controller stores the state of automatic replication. It
-    /// holds no settings.
+    /// Returns the resource in which the controller stores the state of automatic replication, and
+    /// whether Ottla formed the cluster. It holds no settings.
     #[must_use]
     pub fn replication() -> Self {
         Self::broker(NodeId(-3))

@@ -49,6 +49,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
     }
     settings.bootstrap_records = formatted.others;
+    settings.bootstrap_records.push(ottla_metadata::MetadataImage::formation_record());
     settings.bootstrap_records.extend(replication::bootstrap_record(config.values()));
     Ok(settings)
 }

@@ -39,6 +39,8 @@ pub(crate) enum DeliveryOutcome {
     Available,
     Acknowledged,
     Archiving(DeadLetterCause),
+    /// Archived without a dead-letter record.
+    Dropped(DeadLetterCause),
     Archived,
 }
 
@@ -48,7 +50,7 @@ impl DeliveryOutcome {
             Self::Available => StoredState::Available,
             Self::Acknowledged => StoredState::Acknowledged,
             Self::Archiving(_) => StoredState::Archiving,
-            Self::Archived => StoredState::Archived,
+            Self::Dropped(_) | Self::Archived => StoredState::Archived,
         }
     }
 }
@@ -101,7 +103,14 @@ impl Run {
         };
         let ending = outcome.map(|outcome| outcome.ending);
         self.is_done()
-            || matches!(ending, Some(DeliveryOutcome::Acknowledged | DeliveryOutcome::Archived))
+            || matches!(
+                ending,
+                Some(
+                    DeliveryOutcome::Acknowledged
+                        | DeliveryOutcome::Dropped(_)
+                        | DeliveryOutcome::Archived
+                )
+            )
     }
 
     /// Returns the state and delivery count to persist, or `None` if no delivery has ended yet.

@@ -12,8 +12,7 @@ pub(super) async fn warn_if_unusable(admin: &Admin, group: &str, topic: &str) {
     if let Ok(Some(Problem { cause, command })) = dead_letter_problem(admin, topic).await {
         let hint = command.map(|command| format!("\nhint: {command}")).unwrap_or_default();
         output::warn(format_args!(
-            "share group {group} cannot use {topic} as its dead-letter topic and will drop \
-             undeliverable records: {cause}{hint}"
+            "share group {group} cannot use {topic} as its dead-letter topic: {cause}{hint}"
         ));
     }
 }

@@ -26,6 +26,13 @@ const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ("DescribeConfigs", "*", "results[4 1].configs[*listener*].readOnly: *", LISTENERS),
     ("IncrementalAlterConfigs", "*\"listeners\"*", "responses[4 *].errorMessage: *", LISTENERS),
     ("DescribeConfigs", "*", "results[4 1].configs[broker.id].*", BROKER_ID),
+    (
+        "DescribeConfigs",
+        "*",
+        "*[share.isolation.level]*read_uncommitted*read_committed*",
+        COMMITTED,
+    ),
+    ("DescribeConfigs", "*", "*[errors.deadletterqueue.auto.create.*false*true*", DEAD_LETTERS),
     ("DescribeLogDirs", "*", "*topics[codec-*].partitionSize: *", COMPRESSED),
     ("Fetch", "* / what was produced to corrupt", "*.records[0].offset: kafka 37 *", DELTAS),
     ("Metadata", "* / neither id nor name", "*", FAILS_INSIDE),
@@ -85,9 +92,11 @@ const EXPECTED_WHEN_NAMED: &[(&str, &str, &str, &str)] = &[
 
 const ABSENT_KEYS: &str = "`unbuilt-keys`";
 const BROKER_ID: &str = "`broker-id`";
+const COMMITTED: &str = "`share-isolation`";
 const COMPRESSED: &str = "`compressed-sizes`";
 const CUT_SEGMENT: &str = "`time-after-delete`";
 const CUT_TRANSACTION: &str = "`deleted-transaction`";
+const DEAD_LETTERS: &str = "`dead-letter-topic`";
 const DELTAS: &str = "`offset-deltas`";
 const DOCUMENTATION: &str = "`documentation`";
 const DOWNGRADES: &str = "`downgrade-message`";

@@ -268,7 +268,8 @@ fn group_configs(
     }
     let overrides = overrides_for(node.image, ResourceType::Group, name);
     let entry = |entry: &GroupKey| {
-        let layers = resolve::group(entry, overrides, node.values.layers());
+        let entry = entry.in_cluster(node.image);
+        let layers = resolve::group(&entry, overrides, node.values.layers());
         describe(&entry.key, layers, false, include)
     };
     Ok(group::described(overrides).map(entry).collect())

@@ -52,8 +52,7 @@ impl DeadLetterSettings {
         let changed = self.0.iter().filter(|(group, now)| before.0.get(*group) != Some(*now));
         let warnings = changed.filter_map(|(group, Setting { topic, problem })| {
             Some(format!(
-                "share group {group} cannot use {topic} as its dead-letter topic, and drops \
-                 the records that it gives up on: {}",
+                "share group {group} cannot use {topic} as its dead-letter topic: {}",
                 problem.as_ref()?
             ))
         });

@@ -1,9 +1,10 @@
 //! Writes dead-letter records, and archives the originals once the write is acknowledged.
 //!
-//! A dead-letter topic that is missing or rejects the records must not block the share group. As in
-//! Kafka, the records are archived anyway and an error is logged. A retriable error, such as a
-//! partition without a leader, is retried indefinitely. The records stay in the archiving state in
-//! the meantime, and the in-flight window bounds their number.
+//! A group that names a dead-letter topic never drops a record. Unlike in Kafka, a write is retried
+//! even if the topic is missing or rejects the records, because an operator can repair that. The
+//! records stay in the archiving state in the meantime, and the in-flight window bounds their number.
+//!
+//! The writer also reports the records that groups without a dead-letter topic drop.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::dead_letters::DestinationError;
 use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
 use ottla_replicas::{ReplicaManager, Waiter, WakeCondition};
-use ottla_share_partition::UndeliverableRange;
+use ottla_share_partition::{DeadLetterCause, UndeliverableRange};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BuildError;
@@ -40,19 +41,21 @@ const REMOTE_WAIT_MAX: Duration = Duration::from_secs(1);
 const WRITES: JobKind = JobKind {
     name: "dead-letter-write",
     summary: "Dead-letter records cannot be written",
-    hint: "The write is retried, and the share partition stops delivering once its window is full. Check that the \
-           dead-letter topic has leaders and enough in-sync replicas.",
+    hint: "The write is retried, and the share partition stops delivering once its window is full. Repair the \
+           dead-letter topic, or delete the group's errors.deadletterqueue.topic.name to drop the records.",
     grace: JobKind::GRACE,
 };
 
 const DROPS: JobKind = JobKind {
     name: "dead-letter-drop",
-    summary: "Share groups have dropped records without a dead-letter record",
-    hint: "The broker's log has their offsets. Correct the dead-letter topic or the group's \
-           errors.deadletterqueue.topic.name. This is listed until that setting changes, or the broker writes a \
-           dead-letter record for the group.",
+    summary: "Share groups have dropped records that ran out of delivery attempts",
+    hint: "The broker's log has all of their offsets. To keep such records, set the group's \
+           errors.deadletterqueue.topic.name. This is listed for an hour, or until that setting changes.",
     grace: Duration::ZERO,
 };
+
+/// How long a dropped record is listed as a failure.
+const DROP_LIFETIME: Duration = Duration::from_hours(1);
 
 /// Writes the dead-letter records for all share partitions on a broker.
 pub(crate) struct DeadLetterWriter {
@@ -62,7 +65,7 @@ pub(crate) struct DeadLetterWriter {
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
     written: AtomicU64,
-    failed: AtomicU64,
+    dropped: AtomicU64,
     jobs: JobMonitor,
     /// Dropped records, by group.
     drops: Job,
@@ -73,19 +76,9 @@ pub(crate) struct DeadLetterWriter {
 enum WriteError {
     Destination(DestinationError),
     Rejected(ErrorCode),
-    /// A topic rule prevents the topic's creation. The records wait until an operator creates it.
+    /// A topic rule prevents the topic's creation.
     TopicRule(String),
     Build(BuildError),
-}
-
-impl WriteError {
-    fn is_retriable(&self) -> bool {
-        match self {
-            Self::Rejected(code) => code.is_retriable(),
-            Self::TopicRule(_) => true,
-            Self::Destination(_) | Self::Build(_) => false,
-        }
-    }
 }
 
 impl fmt::Display for WriteError {
@@ -114,7 +107,7 @@ impl DeadLetterWriter {
             clock,
             random,
             written: AtomicU64::new(0),
-            failed: AtomicU64::new(0),
+            dropped: AtomicU64::new(0),
             jobs: replicas.jobs().clone(),
             drops: replicas.jobs().job(&DROPS),
             settings: Mutex::default(),
@@ -132,9 +125,9 @@ impl DeadLetterWriter {
         *known = current;
     }
 
-    /// Returns the number of dead-letter records written and the number that failed.
+    /// Returns the number of dead-letter records written and the number of records dropped.
     pub fn counts(&self) -> (u64, u64) {
-        (self.written.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed))
+        (self.written.load(Ordering::Relaxed), self.dropped.load(Ordering::Relaxed))
     }
 
     /// Writes a share partition's dead-letter records one batch at a time, until this broker is no
@@ -147,6 +140,7 @@ impl DeadLetterWriter {
             let (undeliverable, config) = leader.undeliverable(RANGES_MAX).await;
             let Some(config) = &config.dead_letters else {
                 // The group's dead-letter topic was unset after it gave up on these records.
+                self.report_dropped(leader, &undeliverable);
                 leader.archive(&undeliverable);
                 job.succeeded(leader);
                 continue;
@@ -157,7 +151,6 @@ impl DeadLetterWriter {
             match self.write_batch(leader, &undeliverable, config).await {
                 Ok(written) => {
                     self.written.fetch_add(count(&written), Ordering::Relaxed);
-                    self.drops.succeeded(leader.group_id());
                     leader.archive(&written);
                 }
                 // The next leader will write them.
@@ -170,7 +163,7 @@ impl DeadLetterWriter {
                     let _ = tokio::time::timeout(REMOTE_WAIT_MAX, waiter.woken()).await;
                     continue;
                 }
-                Err(failure) if failure.is_retriable() => {
+                Err(failure) => {
                     drop(registration);
                     let error = format!("cannot write to topic {}: {failure}", config.topic);
                     tracing::warn!(
@@ -181,31 +174,43 @@ impl DeadLetterWriter {
                     retries::back_off(&mut backoff, self.random.as_ref()).await;
                     continue;
                 }
-                Err(failure) => self.drop_records(leader, &undeliverable, config, &failure),
             }
             job.succeeded(leader);
             backoff.reset();
         }
     }
 
-    /// Archives records after a permanent failure to write their dead-letter records.
-    fn drop_records(
+    /// Logs and counts records that are archived without dead-letter records. A rejection is the
+    /// application's own decision, so it is not listed as a failure.
+    pub(in crate::shares) fn report_dropped(
         &self,
         leader: &ShareLeader,
-        undeliverable: &[UndeliverableRange],
-        config: &DeadLetterConfig,
-        failure: &WriteError,
+        dropped: &[UndeliverableRange],
     ) {
-        let error = format!("cannot write to topic {}: {failure}", config.topic);
+        if dropped.is_empty() {
+            return;
+        }
+        self.dropped.fetch_add(count(dropped), Ordering::Relaxed);
+        let group = leader.group_id();
         let topic = leader.partition().topic();
         let partition = leader.id().partition;
-        tracing::error!(
-            group = %leader.group_id(), %topic, partition, offsets = %offsets(undeliverable),
-            "records are archived without dead-letter records: {error}"
-        );
-        self.failed.fetch_add(count(undeliverable), Ordering::Relaxed);
-        self.drops.failed(leader.group_id(), error);
-        leader.archive(undeliverable);
+        let (rejected, exhausted): (Vec<UndeliverableRange>, Vec<UndeliverableRange>) =
+            dropped.iter().partition(|range| range.cause == DeadLetterCause::Rejected);
+        if !rejected.is_empty() {
+            tracing::info!(
+                %group, %topic, partition, offsets = %offsets(&rejected),
+                "a share group without a dead-letter topic has dropped rejected records"
+            );
+        }
+        if !exhausted.is_empty() {
+            let offsets = offsets(&exhausted);
+            tracing::warn!(
+                %group, %topic, partition, %offsets,
+                "a share group without a dead-letter topic has dropped records that ran out of delivery attempts"
+            );
+            let error = format!("dropped from {topic}-{partition}: offsets {offsets}");
+            self.drops.gave_up(group, error, DROP_LIFETIME);
+        }
     }
 
     /// Writes one batch of dead-letter records and returns the ranges that it covers.

@@ -72,11 +72,12 @@ pub(super) static KEYS: &[BrokerKey] = &[
 pub const ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE: BrokerSetting<bool> = key(
     "errors.deadletterqueue.auto.create.topics.enable",
     Kind::Boolean,
-    Some("false"),
+    Some("true"),
     Rule::Any,
     UpdateMode::ClusterWide,
     Effect::Full,
-    "Whether a share group's dead-letter queue topic is created automatically on first use.",
+    "Whether a share group's dead-letter queue topic is created automatically on first use. \
+     Otherwise, dead-letter records wait until the topic exists.",
 )
 .typed();
 

@@ -99,8 +99,7 @@ pub(super) async fn unusable_topic_warning(context: &RequestContext, topic: &str
             @if let Some(Ok(Some(Problem { cause, command }))) = problem {
                 div.alert role="alert" {
                     p {
-                        "The group cannot use " (visible(topic)) " as its dead-letter topic and will drop \
-                         undeliverable records: " (visible(&cause)) "."
+                        "The group cannot use " (visible(topic)) " as its dead-letter topic: " (visible(&cause)) "."
                     }
                     @if let Some(command) = command { p.soft { "To fix this, run " code { (visible(&command)) } } }
                 }

@@ -167,16 +167,19 @@ async fn dead_letters_respect_the_topic_batch_limit() {
     );
 }
 
-#[tokio::test]
-async fn dead_letter_topic_without_opt_in_is_skipped_without_blocking_the_queue() {
+#[tokio::test(start_paused = true)]
+async fn dead_letters_wait_until_their_topic_opts_in() {
     let mut queue = Queue::with_settings(&[TO_TOPIC]).await;
     queue.fixture.create("dlq.a", 1, &[]);
     append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
-    queue.fetch(&[(0, 0, REJECT)], 0).await;
-    queue.until_done().await;
+    assert_eq!(queue.fetch(&[(0, 0, REJECT)], 20_000).await, []);
     assert!(queue.dead_letters().is_empty());
-    assert!(metrics(&queue.fixture).await.contains("deadletterqueuefailedrecordcount_total 1"));
+    assert_eq!(queue.failing_jobs(), ["dead-letter-write g (a-0)"]);
+    queue.fixture.apply([config("dlq.a", ENABLED.0, Some(ENABLED.1))]);
+    assert_eq!(queue.fetch(&[], 20_000).await, []);
+    assert_eq!(queue.dead_letters(), ["null a 0 0 g 1 Offset rejected by client."]);
+    assert!(queue.failing_jobs().is_empty());
 }
 
 #[tokio::test]
@@ -274,28 +277,20 @@ async fn dead_letters_are_retried_and_listed_while_their_topic_is_unavailable() 
     assert!(queue.failing_jobs().is_empty());
 }
 
-#[tokio::test]
-async fn dropped_records_are_listed_until_the_setting_changes_or_a_write_succeeds() {
-    let mut queue = Queue::with_settings(&[(TO_TOPIC.0, "a-dlq")]).await;
-    for offset in 0..3 {
-        append_records(&queue.fixture, &["x"]);
-        assert_eq!(queue.next(&[]).await, [(offset, offset, 1)]);
-        queue.fetch(&[(offset, offset, REJECT)], 0).await;
-        queue.until_done().await;
-        match offset {
-            0 => {
-                queue.configure(&[COPIED]);
-                assert_eq!(queue.failing_jobs(), ["dead-letter-drop g"]);
-                queue.configure(&[TO_TOPIC]);
-                assert!(queue.failing_jobs().is_empty());
-            }
-            1 => {
-                queue.fixture.create("dlq.a", 1, &[ENABLED]);
-                assert_eq!(queue.failing_jobs(), ["dead-letter-drop g"]);
-            }
-            _ => assert!(queue.failing_jobs().is_empty()),
-        }
-    }
+#[tokio::test(start_paused = true)]
+async fn dropped_records_are_counted_and_listed_unless_they_were_rejected() {
+    let mut queue = Queue::with_settings(&[("share.delivery.count.limit", "2")]).await;
+    append_records(&queue.fixture, &["rejected", "released"]);
+    assert_eq!(queue.next(&[]).await, [(0, 1, 1)]);
+    assert_eq!(queue.next(&[(0, 0, REJECT), (1, 1, RELEASE)]).await, [(1, 1, 2)]);
+    assert!(queue.failing_jobs().is_empty());
+    assert_eq!(queue.fetch(&[(1, 1, RELEASE)], 1000).await, []);
+    assert_eq!(queue.failing_jobs(), ["dead-letter-drop g"]);
+    let failing = queue.fixture.partitions().jobs().failing();
+    assert_eq!(failing[0].last_error, "dropped from a-0: offsets 1");
+    assert!(metrics(&queue.fixture).await.contains("deadletterqueuefailedrecordcount_total 2"));
+    queue.configure(&[TO_TOPIC]);
+    assert!(queue.failing_jobs().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
