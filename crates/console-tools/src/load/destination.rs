@@ -162,7 +162,10 @@ async fn topic_settings(admin: &Admin, topic: &str) -> Result<Properties, EarlyE
 }
 
 async fn create(admin: &Admin, topic: &str, validate_only: bool) -> Result<CreatedTopic, Error> {
-    let topics = [NewTopic { name: topic.to_owned(), ..NewTopic::default() }];
+    // A loaded file is a data set, which should not vanish after the brokers' retention.
+    let configs = ["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), "-1".to_owned()));
+    let topics =
+        [NewTopic { name: topic.to_owned(), configs: configs.into(), ..NewTopic::default() }];
     let results = admin.create_topics(&topics, CreateTopicsOptions { validate_only }).await?;
     let (_, result) = results.into_iter().next().expect("each topic has a result");
     Ok(result?)
