@@ -1,6 +1,7 @@
 //! Producer, consumer and admin client for any Kafka cluster.
 //!
-//! Settings have Kafka's names and defaults, and all clients run inside a tokio runtime.
+//! Settings have Kafka's names and, apart from two in [`ConsumerConfig`], its defaults. All clients
+//! run inside a tokio runtime.
 //!
 //! ```no_run
 //! use std::time::Duration;

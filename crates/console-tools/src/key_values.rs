@@ -3,6 +3,7 @@
 
 use ottla_client::config::{ConfigError, Configured};
 use ottla_tool_options::connect::{self, Properties};
+use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::output;
 
@@ -60,6 +61,16 @@ pub(crate) fn merge(
         };
     }
     Ok(())
+}
+
+/// Gives a consumer the Java client's defaults if the tool stands in for one of Kafka's scripts.
+pub(crate) fn add_script_defaults(consumer: &mut Properties) {
+    if Mode::current() != Mode::Apache {
+        return;
+    }
+    for (key, value) in [("auto.offset.reset", "latest"), ("isolation.level", "read_uncommitted")] {
+        consumer.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+    }
 }
 
 /// Returns a client configuration after printing its warnings, or the Java exception text if it is

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::added_partitions::InitialPartitions;
 use super::commits::{Commit, Committer};
 use super::config::{ConsumerConfig, GroupProtocol, OffsetReset};
 use super::discontinuity::Discontinuity;
@@ -85,6 +86,7 @@ pub struct Consumer {
     pub(super) cluster: Cluster,
     pub(super) config: ConsumerConfig,
     pub(super) positions: Positions,
+    pub(super) initial_partitions: InitialPartitions,
     pub(super) fetcher: Fetcher,
     pub(super) membership: Option<Arc<Membership>>,
     pub(super) committer: Option<Committer>,
@@ -149,6 +151,7 @@ impl Consumer {
             cluster,
             config,
             positions,
+            initial_partitions: InitialPartitions::default(),
             membership,
             committer,
             assignor: None,
@@ -455,6 +458,7 @@ impl Consumer {
             policy: self.fetcher.reset_policy.clone(),
             origins: Arc::clone(&self.positions.origins),
             isolation: self.config.isolation,
+            added: BTreeSet::new(),
         }
     }
 

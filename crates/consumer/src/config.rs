@@ -24,6 +24,15 @@ pub enum OffsetReset {
     None,
 }
 
+impl OffsetReset {
+    /// The policy if `auto.offset.reset` is not set. It starts at the end of the log, like
+    /// [`Latest`](Self::Latest). However, it continues at the log start if a position is out of
+    /// range, and in a partition that is created while the consumer runs.
+    // This is no variant, because applications match the enum exhaustively. No setting yields this
+    // duration, and code that uses it as a duration also starts at the end.
+    pub const UNSET: Self = Self::ByDuration(Duration::from_nanos(1));
+}
+
 /// `group.protocol`: the rebalance protocol that assigns partitions to members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
@@ -33,7 +42,8 @@ pub enum GroupProtocol {
     Consumer,
 }
 
-/// Consumer configuration, with Kafka's defaults.
+/// Consumer configuration. The defaults are Kafka's, except for `isolation.level` and
+/// `auto.offset.reset`.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     /// Connection and retry settings.
@@ -58,9 +68,9 @@ pub struct ConsumerConfig {
     pub assignors: Vec<Assignor>,
     /// `auto.commit.interval.ms`. `None` means `enable.auto.commit=false`.
     pub auto_commit: Option<Duration>,
-    /// `auto.offset.reset`.
+    /// `auto.offset.reset`, by default [`OffsetReset::UNSET`].
     pub offset_reset: OffsetReset,
-    /// `isolation.level`.
+    /// `isolation.level`, by default `read_committed`.
     pub isolation: IsolationLevel,
     /// `fetch.min.bytes`.
     pub fetch_bytes_min: i32,
@@ -98,8 +108,8 @@ impl ConsumerConfig {
             poll_records_max: 500,
             assignors: vec![Assignor::Range, Assignor::CooperativeSticky],
             auto_commit: group_id.map(|_| Duration::from_secs(5)),
-            offset_reset: OffsetReset::Latest,
-            isolation: IsolationLevel::ReadUncommitted,
+            offset_reset: OffsetReset::UNSET,
+            isolation: IsolationLevel::ReadCommitted,
             fetch_bytes_min: 1,
             fetch_bytes_max: 52_428_800,
             fetch_wait_max: Duration::from_millis(500),
@@ -160,8 +170,8 @@ impl ConsumerConfig {
             isolation: properties.choice(
                 "isolation.level",
                 &[
-                    ("read_uncommitted", IsolationLevel::ReadUncommitted),
                     ("read_committed", IsolationLevel::ReadCommitted),
+                    ("read_uncommitted", IsolationLevel::ReadUncommitted),
                 ],
             )?,
             fetch_bytes_min: properties.whole("fetch.min.bytes", defaults.fetch_bytes_min)?,
@@ -261,7 +271,7 @@ fn auto_commit(
 
 fn offset_reset(properties: &mut Properties<'_>) -> Result<OffsetReset, ConfigError> {
     let key = "auto.offset.reset";
-    let text = properties.text(key).unwrap_or("latest");
+    let Some(text) = properties.text(key) else { return Ok(OffsetReset::UNSET) };
     let lower = text.to_ascii_lowercase();
     match lower.as_str() {
         "latest" => Ok(OffsetReset::Latest),
@@ -296,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_match_kafka_and_cause_no_warning() {
+    fn documented_defaults_apply_and_cause_no_warning() {
         let mut values = keys::defaults(keys::CONSUMER);
         for (key, value) in [("bootstrap.servers", "a:1"), ("group.id", "g")] {
             values.insert(key.to_owned(), value.to_owned());

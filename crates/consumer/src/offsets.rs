@@ -60,7 +60,12 @@ impl ResetPolicy {
 
     /// Returns the policy for a partition whose position has become invalid.
     pub(super) fn for_lost(&self, key: &TopicPartition) -> OffsetReset {
-        if self.resumes_at_log_start { OffsetReset::Earliest } else { self.for_missing(key) }
+        let policy = self.for_missing(key);
+        if self.resumes_at_log_start || policy == OffsetReset::UNSET {
+            OffsetReset::Earliest
+        } else {
+            policy
+        }
     }
 
     /// Returns the policy for a partition without an offset.
@@ -78,6 +83,8 @@ pub(super) struct PositionFinder {
     pub(super) policy: ResetPolicy,
     pub(super) origins: Arc<OffsetOrigins>,
     pub(super) isolation: IsolationLevel,
+    /// The partitions that were created while the consumer runs.
+    pub(super) added: BTreeSet<TopicPartition>,
 }
 
 impl PositionFinder {
@@ -238,7 +245,11 @@ impl PositionFinder {
 
     fn policy_for(&self, key: &TopicPartition, lookup: Lookup) -> OffsetReset {
         match lookup {
-            Lookup::Committed => self.policy.for_missing(key),
+            Lookup::Committed => match self.policy.for_missing(key) {
+                policy if policy != OffsetReset::UNSET => policy,
+                _ if self.added.contains(key) => OffsetReset::Earliest,
+                _ => OffsetReset::Latest,
+            },
             Lookup::Reset(policy) => policy,
             Lookup::OutOfRange(_) => self.policy.for_lost(key),
         }

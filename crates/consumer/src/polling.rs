@@ -11,7 +11,8 @@ use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::client::{AbortOnDrop, Consumer, Event, not_assigned};
-use super::offsets::FoundPosition;
+use super::config::OffsetReset;
+use super::offsets::{FoundPosition, PositionFinder};
 use super::record::ConsumerRecord;
 
 /// Maximum time between checks for work that no event signals, such as refreshing stale metadata.
@@ -181,9 +182,9 @@ impl Consumer {
     /// Refreshes the metadata if it is stale or lacks a required topic or leader.
     fn step_metadata(&mut self) {
         let required = self.required_topics();
-        let is_pattern = self.subscribed.as_ref().is_some_and(|own| own.is_pattern());
+        let needs_all = self.needs_all_topics();
         let unresolved = self.unresolved_topics();
-        if required.is_empty() && unresolved.is_empty() && !is_pattern {
+        if required.is_empty() && unresolved.is_empty() && !needs_all {
             return;
         }
         let has_required = self.has_metadata_for(&required);
@@ -191,7 +192,7 @@ impl Consumer {
             self.metadata_refresh.attempts = 0;
             self.metadata_refresh.not_before = None;
             let is_fresh = self.cluster.is_fresh_for(required.iter().map(String::as_str))
-                && (!is_pattern || self.cluster.is_fresh_for_all());
+                && (!needs_all || self.cluster.is_fresh_for_all());
             if is_fresh {
                 // Another user of the cluster may have refreshed the metadata.
                 self.follow_metadata();
@@ -218,7 +219,7 @@ impl Consumer {
             let names: Vec<&str> = required.iter().map(String::as_str).collect();
             let topics = if by_id {
                 Topics::WithIds(&unresolved)
-            } else if is_pattern {
+            } else if needs_all {
                 Topics::All
             } else {
                 Topics::Named { names: &names, create }
@@ -243,6 +244,7 @@ impl Consumer {
                 tracing::warn!(%topic, code = code.name(), "topic not available yet");
             }
         }
+        self.observe_partitions(&image);
         self.topics_changed(&image);
         Ok(())
     }
@@ -252,7 +254,29 @@ impl Consumer {
         let image = self.cluster.metadata();
         let followed = self.metadata_refresh.followed.replace(Arc::clone(&image));
         if followed.is_none_or(|followed| !Arc::ptr_eq(&followed, &image)) {
+            self.observe_partitions(&image);
             self.topics_changed(&image);
+        }
+    }
+
+    /// Returns whether the metadata must list every topic. If the coordinator evaluates the pattern,
+    /// one such list tells which topics are created later.
+    fn needs_all_topics(&self) -> bool {
+        let needs_initial_topics = self.config.offset_reset == OffsetReset::UNSET
+            && !self.initial_partitions.has_all_topics();
+        let subscribed = self.subscribed.as_ref();
+        subscribed.is_some_and(|own| {
+            own.is_pattern() || (own.is_server_pattern() && needs_initial_topics)
+        })
+    }
+
+    /// Remembers the partitions of the topics that the consumer sees for the first time.
+    fn observe_partitions(&mut self, image: &MetadataImage) {
+        let required = self.required_topics();
+        self.initial_partitions.observe(image, required.iter().map(String::as_str));
+        if self.needs_all_topics() && self.cluster.is_fresh_for_all() {
+            // The list may have arrived after `image`.
+            self.initial_partitions.observe_all(&self.cluster.metadata());
         }
     }
 
@@ -284,7 +308,10 @@ impl Consumer {
         if lookups.is_empty() {
             return;
         }
-        let finder = self.position_finder();
+        self.initial_partitions.observe(&image, lookups.iter().map(|(key, ..)| &*key.topic));
+        let keys = lookups.iter().map(|(key, ..)| key);
+        let added = keys.filter(|key| self.initial_partitions.is_added(key)).cloned().collect();
+        let finder = PositionFinder { added, ..self.position_finder() };
         let event_sender = self.event_sender.clone();
         self.position_task = Some(AbortOnDrop::new(async move {
             let result = finder.find(lookups).await;

@@ -325,12 +325,13 @@ mod tests {
     }
 
     #[test]
-    fn defaults_match_kafka_streams() {
+    fn defaults_match_kafka_streams_except_for_the_isolation_level() {
         let settings = read(&[]).expect("valid");
         assert_eq!(settings.commit_interval, Duration::from_secs(30));
         assert_eq!(settings.consumer.poll_records_max, 1000);
         assert_eq!(settings.consumer.offset_reset, OffsetReset::Earliest);
         assert_eq!(settings.consumer.auto_commit, None);
+        assert_eq!(settings.consumer.isolation, IsolationLevel::ReadCommitted);
         assert_eq!(settings.producer.linger, Duration::from_millis(100));
         assert_eq!(settings.producer.batch_size, 64 * 1024);
         let settings = read(&[("processing.guarantee", "exactly_once_v2")]).expect("valid");

@@ -6,6 +6,7 @@ mod connect;
 mod console;
 mod consumer;
 mod consumer_protocol;
+mod defaults;
 mod dns;
 mod group;
 mod group_diagnostics;

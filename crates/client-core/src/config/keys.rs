@@ -225,8 +225,8 @@ pub const CONSUMER: Ranked = &[
     ("MEDIUM", &[
         Key::new("allow.auto.create.topics", Boolean, "Asks brokers to create missing topics.").or("true"),
         Key::new("auto.offset.reset", String, "Where to start without a committed offset: `earliest`, `latest`, `none` or \
-             `by_duration:PT1H`.")
-            .or("latest"),
+             `by_duration:PT1H`. If it is not set, the consumer starts at the end, but continues at the log start \
+             if its position is lost, and in partitions that are created while it runs."),
         IDLE.or("540000"),
         API_TIMEOUT,
         Key::new("enable.auto.commit", Boolean, "Commits the offsets of polled records automatically. Disabled without a group.")
@@ -239,7 +239,7 @@ pub const CONSUMER: Ranked = &[
             .rule(NonEmpty),
         Key::new("group.remote.assignor", String, "Server-side assignor, for `group.protocol=consumer`."),
         Key::new("isolation.level", String, "`read_committed` excludes the records of open and aborted transactions.")
-            .or("read_uncommitted").rule(OneOf(&["read_committed", "read_uncommitted"])),
+            .or("read_committed").rule(OneOf(&["read_committed", "read_uncommitted"])),
         Key::new("max.poll.interval.ms", Int, "Maximum time between polls before a member leaves the group.")
             .or("300000").rule(AtLeast(1)),
         Key::new("max.poll.records", Int, "Maximum number of records per poll.").or("500").rule(AtLeast(1)),

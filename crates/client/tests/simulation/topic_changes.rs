@@ -78,6 +78,7 @@ fn replaced_topic_fails_without_a_reset_policy_until_the_application_seeks() {
 fn deleted_records_are_reported_with_any_reset_policy() {
     for (reset, resumes, position) in [
         (OffsetReset::Earliest, false, 7),
+        (OffsetReset::UNSET, false, 7),
         (OffsetReset::None, true, 7),
         (OffsetReset::Latest, false, 10),
     ] {

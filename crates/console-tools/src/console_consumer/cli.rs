@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ottla_clock::{OsRandom, Random as _};
 use ottla_tool_options::connect::Properties;
+use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
 
@@ -124,7 +125,10 @@ pub(super) fn parser() -> Parser {
             "Set to read_committed in order to filter out transactional messages which are not committed. \
              Set to read_uncommitted to read all messages.",
         )
-        .defaults_to("read_uncommitted");
+        .defaults_to(match Mode::current() {
+            Mode::Apache => "read_uncommitted",
+            Mode::Ottla | Mode::Complete => "read_committed",
+        });
     parser
         .value("group", "The consumer group id of the consumer.")
         .described_as("consumer group id");
@@ -371,11 +375,10 @@ fn consumer_properties(
                  remove one option"
             )));
         }
-        Some(_) => {}
-        None => {
-            let reset = if from_beginning { "earliest" } else { "latest" };
-            properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
+        None if from_beginning => {
+            properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
         }
+        _ => {}
     }
     let servers = options.value("bootstrap-server")?.unwrap_or_default();
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());

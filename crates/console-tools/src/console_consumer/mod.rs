@@ -4,6 +4,7 @@
 //! whereas startup and formatting errors exit with status 1. When run as `ottla console-consumer`,
 //! every error exits with status 1, and reaching `--timeout-ms` is not an error. Unlike in the
 //! Apache tool, a failed write also exits with status 1, unless the reader of a pipe has gone.
+//! `ottla console-consumer` also has the Rust client's defaults instead of the Java client's.
 
 mod cli;
 mod formatter;
@@ -34,6 +35,7 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let usage_error = |exit: EarlyExit| parser.usage(exit.err.trim_end());
     let options = parser.parse(arguments).map_err(usage_error)?;
     let mut args = cli::Args::read(&options)?;
+    key_values::add_script_defaults(&mut args.consumer);
     java_options::add_to_client(&mut args.consumer);
     if matches!(args.print_options.formatter, Formatter::Schema(_)) {
         schema_formats::add_jaas_file(&mut args.consumer);

@@ -31,6 +31,7 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = cli::parser();
     let options = parser.parse(arguments)?;
     let mut args = Args::read(&options)?;
+    key_values::add_script_defaults(&mut args.consumer);
     java_options::add_to_client(&mut args.consumer);
     let configured = ConsumerConfig::from_properties(&args.consumer);
     let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;

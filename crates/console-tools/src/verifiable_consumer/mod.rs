@@ -25,6 +25,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let mut args = Args::read(arguments)?;
+    key_values::add_script_defaults(&mut args.consumer);
     java_options::add_to_client(&mut args.consumer);
     let configured = ConsumerConfig::from_properties(&args.consumer);
     let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;

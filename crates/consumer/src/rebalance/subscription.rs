@@ -95,6 +95,10 @@ impl ActiveSubscription {
         matches!(self.kind, SubscriptionType::Pattern(_))
     }
 
+    pub(crate) fn is_server_pattern(&self) -> bool {
+        matches!(self.kind, SubscriptionType::ServerPattern(_))
+    }
+
     /// Returns the topics to request metadata for: the subscribed topics and, on the group leader,
     /// every member's topics.
     pub(crate) fn topics_of_interest(&self) -> impl Iterator<Item = &String> {

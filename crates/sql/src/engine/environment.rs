@@ -93,11 +93,10 @@ pub(super) fn configure_view(config: &mut StreamsConfig, environment: &mut Query
     environment.resets = ResetPolicies::EARLIEST;
 }
 
-/// Makes a standard query skip aborted records by default. Its own repartition topics have such
-/// records too if it has ever run under exactly-once.
-pub(super) fn read_committed(mut config: StreamsConfig) -> StreamsConfig {
+/// Gives a persistent ksqlDB query ksqlDB's isolation level, with which it was stored. The query's
+/// settings and exactly-once processing take precedence.
+pub(super) fn keep_ksqldb_isolation(config: &mut StreamsConfig) {
     if config.get("isolation.level").is_none() {
-        config.set("isolation.level", "read_committed");
+        config.set("isolation.level", "read_uncommitted");
     }
-    config
 }

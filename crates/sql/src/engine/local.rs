@@ -9,7 +9,6 @@ use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::Confirmation;
 
-use super::environment::read_committed;
 use super::select::unsupported_pull_clause;
 use super::stream_pull::one_time_plan;
 use super::{Engine, InputTopic, RowOutput};
@@ -74,7 +73,7 @@ impl Engine {
                 .collect(),
             ranges: topics.iter().map(range).collect(),
             topics,
-            config: if is_standard { read_committed(config) } else { config },
+            config,
             explanation: PhysicalPlan::new(&plan, 1, &self.settings)?.to_string(),
             starts_with_snapshot: plan.form == QueryForm::Relational
                 && !plan.nodes.iter().any(|node| matches!(node.operation, Operation::Lookup(..))),

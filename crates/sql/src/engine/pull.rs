@@ -143,6 +143,7 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let name = &source.name;
         let (streams, mut config) = self.new_application(&id)?;
+        super::environment::keep_ksqldb_isolation(&mut config);
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let table = Arc::new(source.clone());
         let builder: TopologyBuilder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;

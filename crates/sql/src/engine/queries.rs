@@ -186,6 +186,7 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let (streams, mut config) = self.new_application(&id)?;
+        super::environment::keep_ksqldb_isolation(&mut config);
         let builder = self.builder(&streams, &id, self.query_sources(query))?;
         let replaced = self.layouts.get(&id).filter(|_| self.running.contains_key(&id));
         let mut conditions = replaced.map(|layout| layout.conditions.clone()).unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use twox_hash::XxHash3_64;
 
-use super::environment::{configure_view, read_committed};
+use super::environment::configure_view;
 use super::explain::STANDARD_HEADING;
 use super::views::QUERY_PREFIX;
 use super::views::notices::lasting_state;
@@ -172,7 +172,7 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let StandardQuery { plan, physical, layout, application_id, definition } = prepared;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
-        let mut config = read_committed(self.new_application(&id)?.1);
+        let (_, mut config) = self.new_application(&id)?;
         config.set("application.id", &application_id[..]);
         let mut environment = self.environment(&id)?;
         if sink.view.is_some() {

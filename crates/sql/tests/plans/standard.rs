@@ -56,7 +56,7 @@ fn standard_queries_read_committed_records_and_reject_record_handlers() {
     let mut engine = sources();
     let outcome = engine.execute(&parse(&engine, TOTAL));
     let Ok(ottla_sql::StatementOutcome::Query(query)) = outcome else { panic!("no query") };
-    assert_eq!(query.config.get("isolation.level"), Some("read_committed"));
+    assert_eq!(query.config.get("isolation.level"), None, "the default is read_committed");
 
     let setting = "errors.dead.letter.queue.topic.name";
     engine.settings.insert(setting.to_owned(), "failed".to_owned());

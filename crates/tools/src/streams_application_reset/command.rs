@@ -106,6 +106,8 @@ fn consumer(
     {
         properties.insert(key.to_owned(), value.to_owned());
     }
+    // As in the other tools that reset offsets, the latest offset includes open transactions.
+    properties.entry("isolation.level".to_owned()).or_insert_with(|| "read_uncommitted".to_owned());
     let configured = ConsumerConfig::from_properties(&properties)
         .map_err(|error| EarlyExit::error(format!("ERROR: {error}")))?;
     Ok(Consumer::with_cluster(admin.cluster().clone(), configured.config))

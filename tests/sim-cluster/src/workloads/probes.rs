@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Cluster, Consumer, ConsumerConfig, TopicPartition, Uuid};
 use ottla_wire::ErrorCode;
@@ -101,6 +102,7 @@ pub(super) async fn read_unchecked(actor: &Actor, partitions: &[TopicPartition])
     let config = ConsumerConfig {
         client: actor.client_config(),
         offset_reset: OffsetReset::Earliest,
+        isolation: IsolationLevel::ReadUncommitted,
         create_topics: false,
         ..ConsumerConfig::new("", None)
     };

@@ -160,12 +160,14 @@ fn config(actor: &Actor, reads_committed: bool) -> ConsumerConfig {
     let mut config = ConsumerConfig {
         client: actor.client_config(),
         offset_reset: OffsetReset::Earliest,
+        isolation: if reads_committed {
+            IsolationLevel::ReadCommitted
+        } else {
+            IsolationLevel::ReadUncommitted
+        },
         create_topics: false,
         ..ConsumerConfig::new("", None)
     };
-    if reads_committed {
-        config.isolation = IsolationLevel::ReadCommitted;
-    }
     // Small limits make fetches and commits end in the middle of a batch.
     if !actor.is_stopping() && actor.rng.one_in(3) {
         config.partition_bytes_max = 1500;

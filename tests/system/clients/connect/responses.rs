@@ -28,14 +28,22 @@ const WITHOUT_TASKS: &str = "/connectors/n1";
 /// Unordered lists: connector names, offsets and topics.
 const UNORDERED: [&str; 3] = ["", "offsets", "topics"];
 
+/// The consumer settings whose defaults differ from the Java client's.
+const OWN_DEFAULTS: [&str; 2] =
+    ["consumer.override.auto.offset.reset", "consumer.override.isolation.level"];
+
 /// Removes the parts of a JSON member that vary between runs or that only Ottla has. `name` is
 /// empty for the top-level value.
 fn comparable(name: &str, json: Json) -> Json {
     match json {
         Json::Integer(_) if name == "last_modified" => "a time".into(),
         Json::Object(members) => {
+            let has_own_default = members.iter().any(|(name, value)| {
+                name == "name" && value.as_str().is_some_and(|name| OWN_DEFAULTS.contains(&name))
+            });
             let mut members: Vec<(String, Json)> = members
                 .into_iter()
+                .filter(|(name, _)| !(has_own_default && name == "default_value"))
                 .filter(|(name, _)| {
                     !matches!(
                         name.as_str(),
