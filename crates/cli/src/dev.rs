@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use ottla_http_server::localhost;
 use ottla_metadata::config::broker::{
     CONFLUENT_SCHEMA_REGISTRY_URL, OTTLA_CONSOLE_LISTENER, OTTLA_REGISTRY_LISTENER,
     OTTLA_SQL_LISTENER, OTTLA_SQL_POSTGRES_LISTENER,
@@ -246,7 +247,7 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
     let failed = |error: io::Error| {
         EarlyExit::error(format!("error: cannot create {}\n  {error}", directory.display()))
     };
-    let is_free = |port: u16| TcpListener::bind((host, port)).is_ok();
+    let is_free = |port: u16| can_bind(host, port);
     let port = first_free_port(FIRST_PORT, 2 * count, is_free).ok_or_else(|| {
         EarlyExit::error(format!(
             "error: {host} has no free ports\n  hint: stop other servers on this machine"
@@ -314,6 +315,15 @@ fn services(host: &str, node: u16, is_free: impl Fn(u16) -> bool) -> String {
         format!("{key}={}\n", address.unwrap_or_default())
     };
     SERVICES.map(setting).concat()
+}
+
+/// Returns true if a node could listen on the port.
+fn can_bind(host: &str, port: u16) -> bool {
+    if localhost::is_name(host) {
+        localhost::bind(port, |address| Ok((TcpListener::bind(address)?, port))).is_ok()
+    } else {
+        TcpListener::bind((host, port)).is_ok()
+    }
 }
 
 /// Returns the start of a range of `count` free ports, searching upward from `first` in steps of 100.

@@ -38,6 +38,12 @@ impl Address {
         }
     }
 
+    /// Returns the port if the host is `localhost`.
+    pub(crate) fn localhost_port(&self) -> Option<u16> {
+        let (host, port) = self.authority.rsplit_once(':')?;
+        port.parse().ok().filter(|_| crate::localhost::is_name(host))
+    }
+
     /// Returns the socket address if it is a wildcard address.
     pub(crate) fn wildcard(&self) -> Option<SocketAddr> {
         let address: SocketAddr = match self.authority.strip_prefix(':') {

@@ -11,6 +11,7 @@
 //!
 //! # Layout
 //! - `address`, `listener`: listener addresses and bound sockets
+//! - [`localhost`]: listening on both loopback addresses
 //! - `https`: TLS for listeners
 //! - `server`, `connection`: the accept loop and connection handling
 //! - `quota`: per-user and per-address limits
@@ -42,6 +43,7 @@ mod gate;
 mod guard;
 mod https;
 mod listener;
+pub mod localhost;
 mod login;
 mod path;
 mod proxies;

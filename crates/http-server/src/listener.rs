@@ -1,19 +1,24 @@
 //! Listening sockets.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use crate::{Address, Https};
+use crate::{Address, Https, localhost};
 
 /// Maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// A bound listening socket.
+/// Backoff after `accept` fails, for example because no file descriptor is free.
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
+
+/// A bound address.
 #[derive(Debug)]
 pub struct HttpListener {
-    socket: TcpListener,
+    /// One socket, or two for `localhost`.
+    sockets: Vec<TcpListener>,
     address: SocketAddr,
     /// Certificates for an `https://` listener.
     pub(crate) https: Option<Https>,
@@ -21,7 +26,7 @@ pub struct HttpListener {
 
 impl HttpListener {
     /// Binds an address. An `https://` address requires certificates. As in Java, `0.0.0.0` also
-    /// accepts IPv6 connections.
+    /// accepts IPv6 connections. `localhost` means both loopback addresses.
     ///
     /// # Errors
     /// Fails if the address is in use or does not belong to this machine, or if certificates are
@@ -36,13 +41,17 @@ impl HttpListener {
                 ));
             }
         };
+        if let Some(port) = address.localhost_port() {
+            let sockets = localhost::bind(port, listen)?;
+            return Ok(Self { address: sockets[0].local_addr()?, sockets, https });
+        }
         let Some(mut wildcard) = address.wildcard() else {
             let socket = TcpListener::bind(&address.authority).await?;
-            return Ok(Self { address: socket.local_addr()?, socket, https });
+            return Ok(Self { address: socket.local_addr()?, sockets: vec![socket], https });
         };
         let socket = match bind_both_families(wildcard.port()) {
             Ok(socket) => socket,
-            Err(error) if wildcard.is_ipv6() && error.kind() == io::ErrorKind::AddrInUse => {
+            Err(error) if wildcard.is_ipv6() && error.kind() == ErrorKind::AddrInUse => {
                 return Err(error);
             }
             // Either IPv6 is unavailable, or another socket is using the port on an IPv6 address.
@@ -52,10 +61,10 @@ impl HttpListener {
             }
         };
         wildcard.set_port(socket.local_addr()?.port());
-        Ok(Self { socket, address: wildcard, https })
+        Ok(Self { sockets: vec![socket], address: wildcard, https })
     }
 
-    /// Returns the bound address.
+    /// Returns the bound address. For `localhost`, this is the IPv4 address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -69,9 +78,34 @@ impl HttpListener {
 
     /// Accepts the next connection. Waits if the process is out of file descriptors.
     pub async fn accept(&mut self) -> (TcpStream, SocketAddr) {
-        let (stream, peer) = axum::serve::Listener::accept(&mut self.socket).await;
-        (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port()))
+        loop {
+            match localhost::accept(&mut self.sockets).await {
+                Ok((stream, peer)) => {
+                    return (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port()));
+                }
+                Err(error) if is_connection_error(&error) => {}
+                Err(error) => {
+                    tracing::warn!(address = %self.address, %error, "cannot accept a connection");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
     }
+}
+
+/// Returns true if an error concerns only the connection that was being accepted.
+fn is_connection_error(error: &io::Error) -> bool {
+    use ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
+    matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
+}
+
+/// Opens a listening socket, and returns it with its port.
+fn listen(address: SocketAddr) -> io::Result<(TcpListener, u16)> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    let port = socket.local_addr()?.port();
+    Ok((socket.listen(BACKLOG)?, port))
 }
 
 fn bind_both_families(port: u16) -> io::Result<TcpListener> {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_broker::audit::Audit;
 use ottla_broker::{Broker, Connection, Mute};
-use ottla_http_server::StartError;
+use ottla_http_server::{StartError, localhost};
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::OTTLA_PLAINTEXT_EXTRA_PORT;
@@ -77,15 +77,19 @@ impl BoundListener {
         let failed = |error: &dyn std::fmt::Display| {
             StartError::new(format!("cannot listen on {endpoint}"), error)
         };
-        let address = resolve(&endpoint, network).map_err(|error| {
-            failed(&error).hint(
-                "specify a host name or address of this machine, or leave the host empty for all \
-                 interfaces",
-            )
-        })?;
-        let listener = network
-            .listen(address, options)
-            .map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
+        let listener = if localhost::is_name(&endpoint.host) {
+            listen_on_localhost(endpoint.port, options, network)
+        } else {
+            let address = resolve(&endpoint, network).map_err(|error| {
+                failed(&error).hint(
+                    "specify a host name or address of this machine, or leave the host empty for \
+                     all interfaces",
+                )
+            })?;
+            network.listen(address, options)
+        };
+        let listener =
+            listener.map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
         Ok(Self { endpoint, is_controller, port: listener.port, listener })
     }
 
@@ -110,6 +114,19 @@ impl BoundListener {
             .inspect_err(|error| tracing::warn!("{setting} has no effect: {error}"))
             .ok()
     }
+}
+
+fn listen_on_localhost(
+    port: u16,
+    options: SocketOptions,
+    network: &dyn HostNetwork,
+) -> std::io::Result<Listener> {
+    let listeners = localhost::bind(port, |address| {
+        let listener = network.listen(address, options)?;
+        let port = listener.port;
+        Ok((listener, port))
+    })?;
+    Ok(listeners.into_iter().reduce(Listener::merge).expect("at least one address is bound"))
 }
 
 /// Returns a hint for a bind failure.
@@ -137,7 +154,7 @@ fn resolve(endpoint: &Endpoint, network: &dyn HostNetwork) -> std::io::Result<So
         return Ok(SocketAddr::from((Ipv6Addr::UNSPECIFIED, endpoint.port)));
     }
     let mut all = network.lookup(&endpoint.host, endpoint.port)?;
-    // IPv4 first: most clients resolve `localhost` to 127.0.0.1.
+    // IPv4 comes first, as in Java.
     all.sort_by_key(SocketAddr::is_ipv6);
     all.into_iter().next().ok_or_else(|| std::io::Error::other("the name has no address"))
 }

@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
+use ottla_http_server::localhost;
 use ottla_world::File;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -19,11 +20,11 @@ use tokio::sync::mpsc;
 use super::halves::{Incoming, Outgoing};
 use super::simulated::{SimulatedConnection, SimulatedReader, SimulatedSocket, SimulatedWriter};
 
-/// A listening socket. Dropping it closes the port.
+/// The listening sockets of one endpoint. Dropping it closes the port.
 #[derive(Debug)]
 pub struct Listener {
     pub(super) port: u16,
-    backlog: Transport<TcpListener, mpsc::Receiver<SimulatedConnection>>,
+    backlog: Transport<Vec<TcpListener>, mpsc::Receiver<SimulatedConnection>>,
 }
 
 /// A socket, or one half of a socket, on either kind of network.
@@ -73,7 +74,16 @@ impl TcpSocket {
 
 impl Listener {
     pub(super) fn tcp(listener: TcpListener) -> io::Result<Self> {
-        Ok(Self { port: listener.local_addr()?.port(), backlog: Transport::Tcp(listener) })
+        Ok(Self { port: listener.local_addr()?.port(), backlog: Transport::Tcp(vec![listener]) })
+    }
+
+    /// Adds the sockets of a listener on the same port. A simulated host has only one address.
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        assert_eq!(self.port, other.port, "an endpoint has one port");
+        if let (Transport::Tcp(own), Transport::Tcp(others)) = (&mut self.backlog, other.backlog) {
+            own.extend(others);
+        }
+        self
     }
 
     /// Creates a listener that accepts the connections sent to `backlog`. It does not support TLS.
@@ -85,8 +95,8 @@ impl Listener {
     /// Returns the next connection and its peer's address. This method is cancel safe.
     pub(super) async fn accept(&mut self) -> io::Result<(Socket, SocketAddr)> {
         match &mut self.backlog {
-            Transport::Tcp(listener) => {
-                let (stream, peer) = listener.accept().await?;
+            Transport::Tcp(sockets) => {
+                let (stream, peer) = localhost::accept(sockets).await?;
                 let _ = stream.set_nodelay(true);
                 Ok((Socket::Tcp(TcpSocket::new(stream)), peer))
             }
