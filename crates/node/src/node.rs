@@ -20,6 +20,7 @@ use ottla_audit::Reporter;
 use ottla_broker::Broker;
 use ottla_http_server::tls_settings;
 use ottla_ids::NodeId;
+use ottla_metadata::config::preconditions::Problem;
 use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
 use ottla_node_network::authentication::{
     AuthenticationParts, NodeAuthentication, PeerScope, SecurityProtocol,
@@ -278,7 +279,8 @@ impl Node {
                 let started = RunningBroker::start(&parts, storage, listeners, tiering).await?;
                 Ok::<_, StartError>((Some(started), None))
             } else {
-                let subscribed = metadata.subscribe(limits.publisher(&config, node_id));
+                let publish = authentication.wrap_publish(limits.publisher(&config, node_id));
+                let subscribed = metadata.subscribe(publish);
                 log_while_waiting(|| metadata.describe_wait(), subscribed).await?;
                 Ok((None, Some(storage.into_inner())))
             }
@@ -400,6 +402,11 @@ impl Node {
     #[must_use]
     pub fn jobs(&self) -> JobMonitor {
         self.jobs.clone()
+    }
+
+    /// Makes `ottla status` list a problem that the caller has found with the node's configuration.
+    pub fn report_setting(&self, problem: Problem) {
+        self.metadata.settings.add(problem);
     }
 
     /// Returns the audit log for the other services in this process, if auditing is enabled.

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::preconditions::{IneffectiveSettings, Tracker};
+use ottla_ids::NodeId;
+use ottla_metadata::config::preconditions::{IneffectiveSettings, Owner, Problem, Tracker};
 use ottla_node_network::Publish;
 use parking_lot::Mutex;
 
@@ -10,7 +11,12 @@ use crate::node::NodeContext;
 
 /// The ineffective settings that a node knows of. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct SettingsMonitor(Arc<Mutex<Tracker>>);
+pub(crate) struct SettingsMonitor {
+    node_id: NodeId,
+    tracker: Arc<Mutex<Tracker>>,
+    /// Problems that depend on the node's environment, which the tracker does not know.
+    added: Arc<Mutex<Vec<Problem>>>,
+}
 
 impl SettingsMonitor {
     /// Checks the node's static configuration.
@@ -18,12 +24,21 @@ impl SettingsMonitor {
         let file = node.config.values().clone();
         let (tracker, warnings) = Tracker::new(node.node_id, file, node.membership.is_broker);
         log(&warnings);
-        Self(Arc::new(Mutex::new(tracker)))
+        Self {
+            node_id: node.node_id,
+            tracker: Arc::new(Mutex::new(tracker)),
+            added: Arc::default(),
+        }
+    }
+
+    /// Adds a problem with the static configuration, which lasts until the node stops.
+    pub(crate) fn add(&self, problem: Problem) {
+        self.added.lock().push(problem);
     }
 
     /// Checks each metadata change before it is passed to `publish`.
     pub(crate) fn wrap_publish(&self, mut publish: Publish) -> Publish {
-        let tracker = Arc::clone(&self.0);
+        let tracker = Arc::clone(&self.tracker);
         Box::new(move |image, delta| {
             let warnings = tracker.lock().apply(delta);
             log(&warnings);
@@ -32,7 +47,10 @@ impl SettingsMonitor {
     }
 
     pub(crate) fn report(&self) -> IneffectiveSettings {
-        self.0.lock().report()
+        let mut report = self.tracker.lock().report();
+        let added = self.added.lock();
+        report.0.extend(added.iter().map(|problem| (problem.clone(), Owner::File(self.node_id))));
+        report
     }
 }
 

@@ -4,7 +4,7 @@
 use anyhow::{Result, bail};
 use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::{BrokerSetting, ServerConfig, broker, list_items};
-use ottla_node::authentication::{ProtocolMap, SecurityProtocol};
+use ottla_node::authentication::{ProtocolMap, SecurityProtocol, requires_signed_tokens};
 use ottla_security::kerberos::SERVICE_NAME;
 
 use super::embedded::HostNode;
@@ -104,9 +104,7 @@ impl<'n> Listener<'n> {
     /// reach the inter-broker listener, so the console must not offer OAUTHBEARER there if unsigned
     /// tokens are accepted.
     fn mechanisms_for_users(&self) -> Vec<&'static str> {
-        let handler =
-            self.oauth_setting(broker::SASL_SERVER_CALLBACK_HANDLER_CLASS).unwrap_or_default();
-        let is_signed = handler.ends_with(".OAuthBearerValidatorCallbackHandler");
+        let is_signed = requires_signed_tokens(&self.config.listener(self.name));
         let mut all = vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
         all.extend((is_signed || !self.is_inter_broker).then_some(BEARER));
         all.retain(|mechanism| self.protocol.has_sasl() && self.accepts(self.protocol, mechanism));

@@ -9,6 +9,7 @@ mod node;
 pub mod protocol;
 mod reload;
 mod sasl;
+pub(crate) mod sessions;
 mod store_watch;
 mod token_keys;
 
@@ -19,3 +20,4 @@ pub use listener::ListenerAuthentication;
 pub use node::{AuthenticationParts, NodeAuthentication, PeerScope};
 pub use protocol::{ProtocolMap, SecurityProtocol};
 pub(crate) use sasl::SaslListener;
+pub use token_keys::requires_signed_tokens;

@@ -26,6 +26,7 @@ use super::listener::ListenerAuthentication;
 use super::protocol::{ProtocolMap, SecurityProtocol};
 use super::reload::{StoreUsers, spawn_reload_task};
 use super::sasl::SaslParts;
+use super::sessions::OpenSessions;
 use crate::Publish;
 use crate::config::listener_name;
 use crate::connections::{BoundListener, Endpoints, SecuredListeners};
@@ -71,6 +72,7 @@ pub struct NodeAuthentication {
     image: Arc<OnceLock<ImageSource>>,
     /// Notified when this node's configuration changes.
     changed: Arc<Notify>,
+    sessions: Arc<OpenSessions>,
     jobs: JobMonitor,
 }
 
@@ -109,6 +111,7 @@ impl NodeAuthentication {
             jobs: environment.jobs.clone(),
             stored: Arc::new(stored),
             values: Arc::new(current_values),
+            sessions: Arc::new(OpenSessions::new(Arc::clone(&image))),
             replays: Arc::default(),
             file: jaas_file.clone(),
         };
@@ -129,6 +132,7 @@ impl NodeAuthentication {
             listeners,
             image,
             changed: Arc::default(),
+            sessions: parts.sessions,
             jobs: parts.jobs,
         })
     }
@@ -259,10 +263,13 @@ impl NodeAuthentication {
         })
     }
 
-    /// Wraps `publish` so that listeners apply configuration changes as soon as they are published.
+    /// Wraps `publish` so that listeners apply configuration changes, and close the connections of
+    /// deleted credentials, as soon as a change is published.
     pub fn wrap_publish(&self, mut publish: Publish) -> Publish {
         let changed = Arc::clone(&self.changed);
+        let sessions = Arc::clone(&self.sessions);
         Box::new(move |image, delta| {
+            sessions.publish(image, delta);
             publish(image, delta);
             if !delta.changes().configs.is_empty() {
                 changed.notify_one();

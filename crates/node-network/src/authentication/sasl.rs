@@ -24,6 +24,7 @@ use ottla_world::{Clock, Disk, Random};
 
 use super::counters::AuthCounters;
 use super::kerberos::KerberosListener;
+use super::sessions::OpenSessions;
 use super::token_keys::TokenValidator;
 
 /// Maximum number of characters to log from a token rejection reason.
@@ -46,6 +47,7 @@ pub(crate) struct SaslParts {
     pub jobs: JobMonitor,
     pub stored: StoredAccountsSource,
     pub values: ValuesSource,
+    pub sessions: Arc<OpenSessions>,
     /// The Kerberos requests that any listener has accepted recently.
     pub replays: Arc<ReplayCache>,
     /// The JAAS file specified by `java.security.auth.login.config`.
@@ -121,15 +123,8 @@ impl SaslListener {
             match mechanism {
                 Mechanism::Plain => sasl.users = modules,
                 Mechanism::OAuthBearer => {
-                    let check = TokenValidator::load(values, &modules, parts).map_err(module)?;
-                    if matches!(check, TokenValidator::Unsecured(_)) {
-                        let listener = listener.to_lowercase();
-                        tracing::warn!(
-                            "listener {listener} accepts unsigned tokens: any client can log in as any user; hint: \
-                             set listener.name.{listener}.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.\
-                             common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
-                        );
-                    }
+                    let check =
+                        TokenValidator::load(listener, values, &modules, parts).map_err(module)?;
                     sasl.tokens = Some(check);
                 }
                 Mechanism::Gssapi => {
@@ -149,6 +144,11 @@ impl SaslListener {
                 .hint("specify PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI"));
         }
         Ok(sasl)
+    }
+
+    /// Returns the node's sessions that depend on a stored credential.
+    pub(crate) fn sessions(&self) -> &Arc<OpenSessions> {
+        &self.parts.sessions
     }
 
     /// Returns the wall-clock time.

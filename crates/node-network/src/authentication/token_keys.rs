@@ -39,7 +39,10 @@ const FETCH: JobKind = JobKind {
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
 /// The callback handler that makes Kafka accept only signed tokens.
-const SIGNED_TOKENS_HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
+const SIGNED_TOKENS_HANDLER: &str = ".OAuthBearerValidatorCallbackHandler";
+
+/// The callback handler that accepts unsigned tokens, even if there is a key set.
+const UNSIGNED_TOKENS_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
 /// Minimum interval between fetches triggered by unknown keys, since any client can send such a
 /// token.
@@ -67,9 +70,30 @@ enum FetchError {
     Malformed(#[from] KeySetError),
 }
 
+/// Returns true if a listener accepts only signed tokens. Without a callback handler, this depends
+/// on whether the listener has a key set.
+#[must_use]
+pub fn requires_signed_tokens(values: &ListenerValues<'_>) -> bool {
+    match handler(values) {
+        Some(handler) if handler.ends_with(SIGNED_TOKENS_HANDLER) => true,
+        Some(handler) if handler == UNSIGNED_TOKENS_HANDLER => false,
+        _ => {
+            let url = values.for_mechanism_by_name(Mechanism::OAuthBearer.name(), URL);
+            url.is_some_and(|url| !url.trim().is_empty())
+        }
+    }
+}
+
+/// Returns the listener's callback handler for OAUTHBEARER.
+fn handler(values: &ListenerValues<'_>) -> Option<String> {
+    let mechanism = Mechanism::OAuthBearer.name();
+    let handler = values.for_mechanism(mechanism, SASL_SERVER_CALLBACK_HANDLER_CLASS)?;
+    Some(handler.trim().to_owned())
+}
+
 /// A listener's token validator.
 pub(super) enum TokenValidator {
-    /// Unsigned tokens, which Kafka accepts if no handler is configured.
+    /// Unsigned tokens, which are accepted if there is neither a handler nor a key set.
     Unsecured(UnsecuredSettings),
     Signed(TokenSettings, Arc<Keys>),
 }
@@ -92,16 +116,17 @@ impl Drop for Keys {
 impl TokenValidator {
     /// Reads the settings and, if signed tokens are required, starts fetching keys.
     pub(super) fn load(
+        listener: &str,
         values: &ListenerValues<'_>,
         modules: &[LoginModule],
         parts: &SaslParts,
     ) -> Result<Self, JaasError> {
         let mechanism = Mechanism::OAuthBearer;
         let value = |key: &str| values.for_mechanism_by_name(mechanism.name(), key);
-        let handler = values
-            .for_mechanism(mechanism.name(), SASL_SERVER_CALLBACK_HANDLER_CLASS)
-            .unwrap_or_default();
-        if !handler.ends_with(&format!(".{SIGNED_TOKENS_HANDLER}")) {
+        let listener = listener.to_lowercase();
+        let handler_key =
+            format!("listener.name.{listener}.oauthbearer.{SASL_SERVER_CALLBACK_HANDLER_CLASS}");
+        if !requires_signed_tokens(values) {
             let module = modules
                 .iter()
                 .find(|module| module.class == mechanism.login_module())
@@ -113,7 +138,17 @@ impl TokenValidator {
                     ))
                 })?;
             let settings = UnsecuredSettings::new(module)?;
+            tracing::warn!(
+                "listener {listener} accepts unsigned tokens: any client can log in as any user; \
+                 hint: set {URL}, and do not set {handler_key}"
+            );
             return Ok(Self::Unsecured(settings.with_groups_claim(GroupsClaim::new(value))));
+        }
+        if handler(values).is_none() {
+            tracing::info!(
+                "listener {listener} has a key set, so it rejects unsigned tokens; hint: to accept \
+                 them instead, set {handler_key}={UNSIGNED_TOKENS_HANDLER}"
+            );
         }
         let settings = TokenSettings::new(value)?;
         let source = KeySource::new(value, &parts.disk)?;

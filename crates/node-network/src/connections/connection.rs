@@ -17,6 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use ottla_broker::metrics::requests::Phase;
 use ottla_broker::{Broker, Completion, Connection};
 use ottla_security::sasl::Claim;
@@ -82,7 +83,8 @@ pub(super) struct RequestLimit {
 /// Why a connection closed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CloseReason {
-    /// The peer or an injected fault closed the connection, or the node is shutting down.
+    /// The peer or an injected fault closed the connection, the client's credential was deleted, or
+    /// the node is shutting down.
     Closed,
     Idle,
     /// The SASL session expired without reauthentication.
@@ -269,7 +271,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             }
         }
         self.pipeline.write().await?;
-        if *self.limits.stopping.borrow() {
+        let is_revoked = self.sasl.as_ref().is_some_and(|sasl| sasl.is_revoked());
+        if is_revoked || *self.limits.stopping.borrow() {
             return Err(Disconnect::Close(CloseReason::Closed));
         }
         self.wait_until_unmuted().await
@@ -422,7 +425,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     }
 
     /// Waits for the response to a request while writing earlier responses. If the node shuts down
-    /// first, a fetch request is dropped and the connection is closed.
+    /// or the client's credential is deleted first, a fetch request is dropped and the connection is closed.
     async fn await_handler<Handling: Future<Output = Completion>>(
         &mut self,
         api: [u8; 2],
@@ -436,8 +439,11 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             return self.pipeline.write_while(handling).await;
         }
         let mut stopping = self.limits.stopping.clone();
+        let revoked = self.sasl.as_ref().and_then(|sasl| Some(sasl.revocable()?.revoked()));
+        let is_revocable = revoked.is_some();
         tokio::select! {
             biased;
+            _ = OptionFuture::from(revoked), if is_revocable => Err(Disconnect::Close(CloseReason::Closed)),
             completion = handling => Ok(completion),
             _ = stopping.wait_for(|stopping| *stopping) => Err(Disconnect::Close(CloseReason::Closed)),
         }

@@ -122,6 +122,20 @@ impl ReadBuffer {
         }
     }
 
+    /// Also stops waiting when `signal` resolves. This may go unnoticed while the connection is
+    /// busy, so the caller must check for it after each request.
+    pub(super) fn also_stop_on(&mut self, signal: impl Future<Output = ()> + Send + 'static) {
+        let mut stopping = self.stopping.clone();
+        self.stopped = Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = signal => {}
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+            }
+        });
+        self.is_armed = false;
+    }
+
     /// Sets the size of later reads.
     pub(super) fn set_read_size(&mut self, read_size: ReadSize) {
         self.read_size = read_size;

@@ -22,6 +22,7 @@ use super::listener::Service;
 use super::login_audit::LoginAudit;
 use super::read_buffer::ReadBuffer;
 use super::request_error::RequestError;
+use crate::authentication::sessions::{OpenSession, StoredCredential};
 use crate::authentication::{AuthOutcome, SaslListener};
 
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();
@@ -40,6 +41,8 @@ pub(super) struct SaslAuthenticator {
     is_reauthentication: bool,
     /// Set if auditing is enabled.
     audit: Option<Box<LoginAudit>>,
+    /// Set if the client has authenticated with a credential that can be deleted.
+    revocable: Option<OpenSession>,
 }
 
 /// The action to take for a SASL request.
@@ -68,6 +71,7 @@ impl SaslAuthenticator {
             connection,
             is_reauthentication: false,
             audit,
+            revocable: None,
         }
     }
 
@@ -83,6 +87,17 @@ impl SaslAuthenticator {
         [HANDSHAKE, AUTHENTICATE].contains(&api)
             || self.session.login().is_none()
             || self.session.expires_at_ms().is_some_and(is_expired)
+            || self.is_revoked()
+    }
+
+    /// Returns true if the client's credential has been deleted.
+    pub(super) fn is_revoked(&self) -> bool {
+        self.revocable.as_ref().is_some_and(OpenSession::is_revoked)
+    }
+
+    /// Returns the session if its credential can be deleted.
+    pub(super) fn revocable(&self) -> Option<&OpenSession> {
+        self.revocable.as_ref()
     }
 
     /// Serves requests until the client is authenticated.
@@ -113,6 +128,9 @@ impl SaslAuthenticator {
             }
         }
         self.is_reauthentication = true;
+        if let Some(session) = &self.revocable {
+            read_buffer.also_stop_on(session.revoked());
+        }
         Ok(())
     }
 
@@ -123,6 +141,9 @@ impl SaslAuthenticator {
         writer: &impl Outgoing,
         wait_max: Duration,
     ) -> Result<(), Disconnect> {
+        if self.is_revoked() {
+            return Err(Disconnect::Close(CloseReason::Closed));
+        }
         match self.handle(frame) {
             SaslAction::Respond(response) => Ok(write_all(writer, &response, wait_max).await?),
             SaslAction::Reject(response, reason) => {
@@ -154,6 +175,7 @@ impl SaslAuthenticator {
     /// Handles a request frame that has no length prefix.
     fn handle(&mut self, frame: &Bytes) -> SaslAction {
         let is_due = self.session.login().is_none();
+        let mechanism = self.session.claim().map(|claim| claim.mechanism).filter(|_| is_due);
         let action = if self.session.expects_bare_tokens() {
             self.handle_token(frame)
         } else {
@@ -163,6 +185,9 @@ impl SaslAuthenticator {
             self.handle_request(frame).unwrap_or_else(|error| SaslAction::Close(error.to_string()))
         };
         self.audit_step(&action, is_due);
+        if let Some(mechanism) = mechanism {
+            self.track_credential(mechanism);
+        }
         if self.is_reauthentication && is_due && self.session.login().is_some() {
             self.listener.counts.add(AuthOutcome::Reauthenticated);
         }
@@ -179,6 +204,20 @@ impl SaslAuthenticator {
             });
         }
         action
+    }
+
+    /// Ties the session to the client's credential, if an exchange has just completed.
+    fn track_credential(&mut self, mechanism: Mechanism) {
+        let login = self.session.login();
+        let stored = login.and_then(|login| StoredCredential::from_login(mechanism, login));
+        let Some(credential) = stored else { return };
+        match &self.revocable {
+            Some(session) => session.set_credential(credential),
+            None => {
+                let sessions = self.listener.sessions();
+                self.revocable = Some(sessions.open(self.connection.id, credential));
+            }
+        }
     }
 
     /// Records the outcome of an exchange before the client learns it. `was_due` is true if the

@@ -257,7 +257,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Rule::Any,
         UpdateMode::ReadOnly,
         Effect::Full,
-        "The http, https or file URL of the issuer's JSON Web Key Set (JWKS).",
+        "The http, https or file URL of the issuer's JSON Web Key Set (JWKS); a listener with a \
+         key set accepts only signed tokens.",
     ),
     key(
         "sasl.oauthbearer.jwt.retriever.class",
@@ -385,7 +386,7 @@ pub const SASL_SERVER_CALLBACK_HANDLER_CLASS: BrokerSetting<String> = key(
     UpdateMode::ReadOnly,
     Effect::Full,
     "The callback handler that verifies credentials; OAuthBearerValidatorCallbackHandler \
-     accepts only signed tokens.",
+     accepts only signed tokens, and is the default for a listener with a key set.",
 )
 .typed();
 
