@@ -36,6 +36,12 @@ const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ("DescribeLogDirs", "*", "*topics[codec-*].partitionSize: *", COMPRESSED),
     ("Fetch", "* / what was produced to corrupt", "*.records[0].offset: kafka 37 *", DELTAS),
     ("Metadata", "* / neither id nor name", "*", FAILS_INSIDE),
+    (
+        "Metadata",
+        "metadata creates topics / a new name",
+        "*errorCode: kafka 3 * | ottla 5 *",
+        CREATED,
+    ),
     ("DescribeTopicPartitions", "* / an empty name", "topics*", FAILS_INSIDE),
     ("Produce", "* / null records", "answer: kafka \"no answer\" | ottla *", FAILS_INSIDE),
     ("Produce", "* / a length far too long", "*errorCode: kafka -1 *", FAILS_INSIDE),
@@ -94,6 +100,7 @@ const ABSENT_KEYS: &str = "`unbuilt-keys`";
 const BROKER_ID: &str = "`broker-id`";
 const COMMITTED: &str = "`share-isolation`";
 const COMPRESSED: &str = "`compressed-sizes`";
+const CREATED: &str = "`created-topic`";
 const CUT_SEGMENT: &str = "`time-after-delete`";
 const CUT_TRANSACTION: &str = "`deleted-transaction`";
 const DEAD_LETTERS: &str = "`dead-letter-topic`";

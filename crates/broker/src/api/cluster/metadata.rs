@@ -7,9 +7,9 @@
 //! - v12: lookup by topic ID
 //! - v13: top-level error code
 //!
-//! An auto-created topic is reported as unknown to the request that created it. The response still
-//! waits for the controller, so that the next request finds the topic. A topic that breaks a topic
-//! rule is reported with `POLICY_VIOLATION`.
+//! The request that creates a topic gets `LEADER_NOT_AVAILABLE`, which all clients retry (ADR 2). The
+//! response still waits for the controller, so that the next request finds the topic. A topic that
+//! breaks a topic rule is reported with `POLICY_VIOLATION`.
 //!
 //! If this broker has stood down as a partition's leader, it names its probable successor. Clients
 //! prefer to ask a broker that they are connected to, so they would otherwise never leave.
@@ -57,20 +57,21 @@ pub(crate) async fn metadata(
             let mut topics: Vec<MetadataRequestTopic> = topics.clone();
             let mut seen = BTreeSet::new();
             topics.retain(|topic| seen.insert(topic.name.clone()));
-            let image = broker.routing_image();
             let names = topics.iter().filter_map(|topic| topic.name.as_deref());
             let (visible, denied): (Vec<&str>, Vec<&str>) =
                 names.partition(|name| may_describe(broker, context, name));
             let denied: BTreeSet<&str> = denied.into_iter().collect();
-            let uncreatable = if request.allow_auto_topic_creation {
+            let creation_errors = if request.allow_auto_topic_creation {
                 create_missing(broker, context, &visible).await
             } else {
                 BTreeMap::new()
             };
+            // Another request may have created a topic since this one arrived.
+            let image = broker.routing_image();
             let describe_topic = |topic: &MetadataRequestTopic| match topic.name.as_deref() {
                 Some(name) if denied.contains(name) => unauthorized(Some(name), Uuid::ZERO),
-                Some(name) if uncreatable.contains_key(name) => MetadataResponseTopic {
-                    error_code: uncreatable[name].code(),
+                Some(name) if creation_errors.contains_key(name) => MetadataResponseTopic {
+                    error_code: creation_errors[name].code(),
                     name: Some(name.to_owned()),
                     is_internal: is_internal(name),
                     ..MetadataResponseTopic::default()
@@ -138,8 +139,8 @@ fn may_describe(broker: &Broker, context: &RequestContext, topic: &str) -> bool 
     context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
 }
 
-/// Creates the missing topics. Returns an error for each topic that the client is not authorized to
-/// create or that breaks a topic rule.
+/// Creates the missing topics. Returns an error for each topic that is new, that the client is not
+/// authorized to create, or that breaks a topic rule.
 async fn create_missing(
     broker: &Broker,
     context: &RequestContext,
@@ -165,7 +166,11 @@ async fn create_missing(
         .collect();
     if !created.is_empty() {
         let names: Vec<String> = created.into_iter().map(str::to_owned).collect();
-        for (topic, reason) in broker.topics.create(&names, context.requester()).await {
+        let creation = broker.topics.create(&names, context.requester()).await;
+        for topic in creation.existing {
+            errors.insert(topic, ErrorCode::LeaderNotAvailable);
+        }
+        for (topic, reason) in creation.violations {
             // The response has no field for the reason.
             let principal = &context.connection.principal;
             tracing::info!(topic, %principal, reason, "a topic is not created automatically");
