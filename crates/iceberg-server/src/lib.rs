@@ -24,6 +24,6 @@ mod topics;
 mod writing;
 
 pub use config::{CatalogConfig, TablesConfig};
-pub use rest::CatalogServer;
+pub use rest::{CatalogServer, TokenKey};
 pub use topics::{DesiredTables, LOOKUP_INTERVAL, TableTopic};
 pub use writing::TableServer;

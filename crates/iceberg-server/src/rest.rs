@@ -3,6 +3,7 @@
 
 mod error;
 mod routes;
+mod tokens;
 mod users;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use ottla_http_server::{
 use serde_json::{Value, json};
 
 use self::error::RestError;
+pub use self::tokens::TokenKey;
 use self::users::Users;
 use crate::catalog::BucketCatalog;
 use crate::config::{CatalogConfig, invalid};
@@ -45,10 +47,10 @@ impl CatalogServer {
     ///
     /// # Errors
     /// Fails if the address is in use or the object storage settings are invalid.
-    pub async fn start(config: CatalogConfig) -> Result<Self, StartError> {
+    pub async fn start(config: CatalogConfig, token_key: &TokenKey) -> Result<Self, StartError> {
         let catalog = BucketCatalog::new(config.store.open().map_err(invalid)?);
         let address = &config.listener;
-        let users = Users::new(config.users.clone());
+        let users = Users::new(config.users.clone(), token_key);
         let listener =
             HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
                 StartError::new(format!("cannot listen on {address}"), error)

@@ -61,6 +61,7 @@ struct State {
     contents: Contents,
     faults: Faults,
     outage_until: Option<Instant>,
+    ignores_conditions: bool,
     /// Delayed requests by arrival time and request number.
     late: BTreeMap<(Instant, u64), LateRequest>,
     requests: u64,
@@ -92,6 +93,11 @@ impl MemoryStore {
     /// Replaces the faults.
     pub fn set_faults(&self, faults: Faults) {
         self.state().faults = faults;
+    }
+
+    /// Simulates a server that ignores `If-None-Match`.
+    pub fn ignore_conditions(&self) {
+        self.state().ignores_conditions = true;
     }
 
     /// Simulates an outage by failing all requests for the given duration.
@@ -195,8 +201,9 @@ impl ObjectStore for MemoryStore {
 
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         check_key(self, key)?;
+        let is_conditional = !self.state().ignores_conditions;
         self.request(key, move |contents, key| {
-            if contents.objects.contains_key(key) {
+            if is_conditional && contents.objects.contains_key(key) {
                 return Err(StoreError::AlreadyExists { url: url(key) });
             }
             contents.insert(key, bytes.clone());

@@ -1,19 +1,28 @@
 //! The Iceberg table writers and catalog embedded in a node.
 
+use std::io::ErrorKind;
+
 use anyhow::{Context as _, Result};
 use ottla_http_server::Address;
 use ottla_iceberg_server::{
-    CatalogConfig, CatalogServer, DesiredTables, TableServer, TableTopic, TablesConfig,
+    CatalogConfig, CatalogServer, DesiredTables, TableServer, TableTopic, TablesConfig, TokenKey,
 };
+use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{OTTLA_ICEBERG_LISTENER, writes_tables};
 use ottla_metadata::image::{MetadataImage, ResourceType};
 use ottla_node::Node;
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
+use ottla_world::disk::replace_file;
+use ottla_world::{OsRandom, Random as _, RealDisk};
 
 use super::embedded::{self, HostNode};
 use super::http_service::{ClientService, Values};
 use super::{local_client, registry};
+use crate::storage::metadata_directory;
+
+/// The file in the metadata directory that holds the key of the catalog's access tokens.
+const TOKEN_KEY_FILE: &str = "ottla-catalog-key";
 
 /// The running components.
 #[derive(Default)]
@@ -82,8 +91,11 @@ async fn catalog(
     let started = async {
         let users = local_client::for_users(node.config, node.listening, false)
             .context(local_client::NO_USERS)?;
+        // Tokens are checked only if users must authenticate.
+        let has_users = users.contains_key("sasl.mechanism");
         let config = CatalogConfig::from_properties(values, store, users)?;
-        let catalog = CatalogServer::start(config).await?;
+        let key = if has_users { stored_token_key(node.config) } else { random_token_key() };
+        let catalog = CatalogServer::start(config, &key).await?;
         let address =
             node.config.text(OTTLA_ICEBERG_LISTENER).and_then(|text| Address::parse(text.trim()));
         if let Some(address) = address.filter(|_| !catalog.requires_authentication()) {
@@ -97,6 +109,31 @@ async fn catalog(
         anyhow::Ok(catalog)
     };
     started.await.context("the node writes Iceberg tables, but runs without their catalog")
+}
+
+/// Returns the node's key for access tokens, which is created if it is missing or damaged. The
+/// catalog also runs on a full disk, but its tokens then do not survive a restart.
+fn stored_token_key(config: &ServerConfig) -> TokenKey {
+    let path = metadata_directory(config).unwrap_or_default().join(TOKEN_KEY_FILE);
+    let key = random_token_key();
+    let stored = match std::fs::read(&path).map(TokenKey::try_from) {
+        Ok(Ok(existing)) => return existing,
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => replace_file(&RealDisk, &path, &key),
+    };
+    if let Err(error) = stored {
+        tracing::warn!(
+            path = %path.display(), %error,
+            "cannot store the key of the Iceberg catalog, so a restart will invalidate its tokens"
+        );
+    }
+    key
+}
+
+fn random_token_key() -> TokenKey {
+    let mut key = TokenKey::default();
+    OsRandom.fill(&mut key);
+    key
 }
 
 fn desired_tables(image: &MetadataImage) -> DesiredTables {

@@ -8,6 +8,9 @@
 //! writer can also find its next number free. A commit therefore succeeds only if a subsequent
 //! listing shows that its number is the highest. A stale writer's file is harmless, because it
 //! never becomes the highest version.
+//!
+//! Some S3-compatible stores ignore the condition, so that one commit could replace another. The
+//! writer checks for this before it opens its first table.
 
 use std::sync::Arc;
 
@@ -15,6 +18,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_iceberg::{Commit, Mode, TableMetadata};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
+use tokio::sync::OnceCell;
 
 use super::{Catalog, NAMESPACE, TableVersion, now_ms, random};
 use crate::error::Error;
@@ -22,11 +26,13 @@ use crate::files::{ROOT, TableDirectory};
 
 pub(crate) struct BucketCatalog {
     store: Arc<dyn ObjectStore>,
+    /// Set once the store has rejected a conditional write.
+    checked: OnceCell<()>,
 }
 
 impl BucketCatalog {
     pub fn new(store: Arc<dyn ObjectStore>) -> Self {
-        Self { store }
+        Self { store, checked: OnceCell::new() }
     }
 
     /// Returns the names of all tables.
@@ -56,6 +62,26 @@ impl BucketCatalog {
     async fn newest(&self, name: &str) -> Result<Option<u64>, StoreError> {
         let files = list_all(&*self.store, &format!("{}/metadata/v", directory(name))).await?;
         Ok(files.iter().filter_map(|file| parse_version_number(&file.key)).max())
+    }
+
+    /// Fails unless the store rejects a conditional write to an existing key.
+    async fn check_conditional_writes(&self) -> Result<(), Error> {
+        let key = format!("{ROOT}write-check-{:032x}", random());
+        self.store.put(&key, Bytes::new()).await?;
+        let repeated = self.store.put_if_absent(&key, Bytes::new()).await;
+        if let Err(error) = self.store.delete(&key).await {
+            tracing::debug!(%error, "cannot delete the empty object of the conditional write check");
+        }
+        match repeated {
+            Err(StoreError::AlreadyExists { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+            Ok(()) => Err(Error::Catalog(format!(
+                "{} ignores conditional writes (If-None-Match), so commits could overwrite each \
+                 other; hint: upgrade the object storage server, or set iceberg.catalog.uri to \
+                 use an external catalog",
+                self.store.url(ROOT)
+            ))),
+        }
     }
 
     async fn create(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
@@ -92,6 +118,7 @@ impl Catalog for BucketCatalog {
     }
 
     async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
+        self.checked.get_or_try_init(|| self.check_conditional_writes()).await?;
         let version = match self.load(name).await? {
             Some(version) => version,
             None => self.create(name, mode).await?,

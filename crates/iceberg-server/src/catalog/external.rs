@@ -52,11 +52,8 @@ impl ExternalCatalog {
         let catalog_config =
             self.request(&format!("{uri}/v1/config{}", query.unwrap_or_default()), None).await?;
         let catalog_config = catalog_config.into_body("its configuration")?;
-        let prefix = catalog_config["overrides"]["prefix"]
-            .as_str()
-            .or(catalog_config["defaults"]["prefix"].as_str());
-        let prefix = prefix.map(|prefix| format!("{prefix}/")).unwrap_or_default();
-        Ok(self.namespaces.lock().insert(format!("{uri}/v1/{prefix}namespaces")).clone())
+        let namespaces = namespaces_uri(uri, &catalog_config)?;
+        Ok(self.namespaces.lock().insert(namespaces).clone())
     }
 
     async fn tables_uri(&self) -> Result<String, Error> {
@@ -153,6 +150,23 @@ impl ExternalCatalog {
     }
 }
 
+/// Applies the `uri` and `prefix` in the configuration that the catalog at `configured` returned.
+fn namespaces_uri(configured: &str, catalog_config: &Value) -> Result<String, Error> {
+    let overrides = &catalog_config["overrides"];
+    let uri = overrides["uri"].as_str().unwrap_or(configured).trim_end_matches('/');
+    // Every request carries the token.
+    let is_plain = |uri: &str| uri.starts_with("http://");
+    if !(uri.starts_with("https://") || is_plain(uri) && is_plain(configured)) {
+        return Err(Error::Catalog(format!(
+            "the catalog overrides its URI with {uri}, which does not use HTTPS; hint: correct \
+             the catalog's external address"
+        )));
+    }
+    let prefix = overrides["prefix"].as_str().or(catalog_config["defaults"]["prefix"].as_str());
+    let prefix = prefix.map(|prefix| format!("{prefix}/")).unwrap_or_default();
+    Ok(format!("{uri}/v1/{prefix}namespaces"))
+}
+
 #[async_trait]
 impl Catalog for ExternalCatalog {
     fn namespace(&self) -> &str {
@@ -197,5 +211,28 @@ impl CatalogResponse {
         let location = body["metadata-location"].as_str().unwrap_or_default().to_owned();
         let table = TableMetadata::parse(&location, body["metadata"].to_string().as_bytes())?;
         Ok(TableVersion { location, table })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overrides_replace_the_uri_but_never_remove_tls() {
+        let defaults = json!({"uri": "https://ignored", "prefix": "p"});
+        for (configured, overrides, expected) in [
+            ("http://a", json!({}), Some("http://a/v1/p/namespaces")),
+            ("http://a", json!({"uri": "http://b/"}), Some("http://b/v1/p/namespaces")),
+            (
+                "https://a",
+                json!({"uri": "https://b", "prefix": "q"}),
+                Some("https://b/v1/q/namespaces"),
+            ),
+            ("https://a", json!({"uri": "http://b"}), None),
+        ] {
+            let config = json!({"defaults": defaults, "overrides": overrides});
+            assert_eq!(namespaces_uri(configured, &config).ok().as_deref(), expected);
+        }
     }
 }

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use super::RestState;
 use super::error::{RestError, reply};
-use super::users::{Credentials, TOKEN_LIFETIME, User};
+use super::tokens::TOKEN_LIFETIME;
+use super::users::{Credentials, User};
 use crate::catalog::NAMESPACE;
 
 /// Maximum body size of a token request.

@@ -23,15 +23,13 @@ use ottla_cluster_view::text::visible;
 use parking_lot::Mutex;
 
 use super::error::RestError;
-use crate::catalog::random;
+use super::tokens::{TokenKey, Tokens};
+use crate::catalog::now_ms;
 
-/// How long an issued token is valid, and how long the SASL mechanism for a password is cached.
-pub(super) const TOKEN_LIFETIME: Duration = Duration::from_hours(1);
+/// How long the SASL mechanism for a password is cached.
+const CACHE_LIFETIME: Duration = Duration::from_hours(1);
 /// Maximum number of cached credentials. When the cache is full, the oldest entry is evicted.
 const CACHE_ENTRIES_MAX: usize = 10_000;
-/// A user with this many entries evicts only their own, and so cannot invalidate everyone else's
-/// tokens.
-const USER_ENTRIES_MAX: usize = CACHE_ENTRIES_MAX / 10;
 
 /// Per-user client settings. Timeouts are short, because an HTTP request is waiting.
 const CLIENT_DEFAULTS: [(&str, &str); 3] = [
@@ -112,12 +110,13 @@ pub(super) struct Users {
     accepts_tokens: bool,
     throttle: Mutex<LoginThrottle>,
     pending: PendingLogins,
-    /// Accepted passwords and issued tokens, with their client settings and creation times.
+    tokens: Tokens,
+    /// Accepted passwords, with their client settings and creation times.
     cache: Mutex<HashMap<Credentials, (Properties, Instant)>>,
 }
 
 impl Users {
-    pub fn new(mut client: Properties) -> Self {
+    pub fn new(mut client: Properties, token_key: &TokenKey) -> Self {
         let named = client.remove("sasl.mechanism").unwrap_or_default();
         let is_named = |name: &str| named.split(',').any(|one| one == name);
         let mechanisms = Mechanism::ALL.into_iter().filter(|one| is_named(one.name())).collect();
@@ -128,6 +127,7 @@ impl Users {
             accepts_tokens: is_named(BEARER),
             throttle: Mutex::default(),
             pending: PendingLogins::default(),
+            tokens: Tokens::new(token_key),
             cache: Mutex::default(),
         }
     }
@@ -151,9 +151,7 @@ impl Users {
                 let found = self.by_password(&credentials, user, password, peer).await?;
                 (format!("User:{}", visible(user)), found)
             }
-            Credentials::Token(token) => {
-                ("BearerToken".to_owned(), self.by_token(&credentials, token).await?)
-            }
+            Credentials::Token(token) => ("BearerToken".to_owned(), self.by_token(token).await?),
         };
         user.ok_or_else(|| {
             // Log the client's address here, because brokers see only the catalog's address.
@@ -165,22 +163,18 @@ impl Users {
         })
     }
 
-    /// Issues a token for the user's credentials. It is valid only in this process.
+    /// Issues a token for the user's credentials. It is valid only on this node.
     pub fn issue_token(&self, user: User) -> String {
-        let token = format!("{:032x}{:032x}", random(), random());
-        self.add_to_cache(Credentials::Token(token.clone()), user.settings);
-        token
+        let mut credentials = user.settings;
+        // The broker's address and the TLS settings may change while the token is valid.
+        credentials.retain(|key, value| self.client.get(key) != Some(&*value));
+        self.tokens.issue(&credentials, now_ms())
     }
 
-    async fn by_token(
-        &self,
-        credentials: &Credentials,
-        token: &str,
-    ) -> Result<Option<User>, RestError> {
-        if let Some(settings) = self.cached(credentials)
-            && let Some(user) = self.verify_cached(credentials, settings).await?
-        {
-            return Ok(Some(user));
+    async fn by_token(&self, token: &str) -> Result<Option<User>, RestError> {
+        if let Some(credentials) = self.tokens.read(token, now_ms()) {
+            return User::verify(self.client.clone().into_iter().chain(credentials).collect())
+                .await;
         }
         if !self.accepts_tokens {
             return Ok(None);
@@ -248,7 +242,7 @@ impl Users {
     fn cached(&self, credentials: &Credentials) -> Option<Properties> {
         let cache = self.cache.lock();
         let (settings, since) = cache.get(credentials)?;
-        (since.elapsed() < TOKEN_LIFETIME).then(|| settings.clone())
+        (since.elapsed() < CACHE_LIFETIME).then(|| settings.clone())
     }
 
     /// Checks cached credentials with the cluster, and evicts them if they are rejected.
@@ -266,12 +260,10 @@ impl Users {
 
     fn add_to_cache(&self, credentials: Credentials, settings: Properties) {
         let mut cache = self.cache.lock();
-        cache.retain(|_, (_, since)| since.elapsed() < TOKEN_LIFETIME);
+        cache.retain(|_, (_, since)| since.elapsed() < CACHE_LIFETIME);
         if cache.len() >= CACHE_ENTRIES_MAX {
-            let has_many =
-                cache.values().filter(|(other, _)| *other == settings).count() >= USER_ENTRIES_MAX;
-            let candidates = cache.iter().filter(|(_, (other, _))| !has_many || *other == settings);
-            let oldest = candidates
+            let oldest = cache
+                .iter()
                 .min_by_key(|(_, (_, since))| *since)
                 .map(|(credentials, _)| credentials.clone());
             oldest.and_then(|oldest| cache.remove(&oldest));
@@ -289,25 +281,4 @@ fn throttled(user: &str, peer: IpAddr, delay: Duration) -> RestError {
     );
     let message = format!("Too many logins have failed: wait {} s", delay.as_secs() + 1);
     RestError::new(StatusCode::TOO_MANY_REQUESTS, "TooManyRequestsException", message)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_user_cannot_displace_the_tokens_of_others() {
-        let users = Users::new(Properties::new());
-        let settings = |user: &str| Properties::from([("user".to_owned(), user.to_owned())]);
-        let bob_token = Credentials::Token("bob".to_owned());
-        users.add_to_cache(bob_token.clone(), settings("bob"));
-        let ann_tokens = (1..CACHE_ENTRIES_MAX).map(|index| {
-            (Credentials::Token(index.to_string()), (settings("ann"), Instant::now()))
-        });
-        users.cache.lock().extend(ann_tokens);
-        users.add_to_cache(Credentials::Token("one more".to_owned()), settings("ann"));
-        let cache = users.cache.lock();
-        assert!(cache.contains_key(&bob_token));
-        assert_eq!(cache.len(), CACHE_ENTRIES_MAX);
-    }
 }

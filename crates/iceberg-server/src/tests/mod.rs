@@ -145,6 +145,15 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn store_that_ignores_conditional_writes_gets_no_table() {
+    let store = MemoryStore::new(0, now_ms());
+    store.ignore_conditions();
+    let error = open(&store).await.err().expect("an error").to_string();
+    assert!(error.contains("ignores conditional writes"), "{error}");
+    assert_eq!(store.keys(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn commit_survives_a_long_object_storage_outage() {
     let store = MemoryStore::new(0, now_ms());
     let mut table = open(&store).await.expect("opened");
