@@ -172,6 +172,7 @@ impl Arguments {
             self.url = first.trim().trim_end_matches('/').to_owned();
         }
         if self.authorization.is_none() {
+            profile::check_address(profile::SQL_URL, &self.url)?;
             self.authorization =
                 profile::setting(profile::SQL_USER_INFO).map(ottla_http_client::authorization);
         }

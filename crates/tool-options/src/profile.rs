@@ -4,10 +4,12 @@
 //! one, before its tool parses the command line. The profile then supplies defaults: each setting
 //! applies unless an option or a `--command-config` file sets it.
 
+pub(crate) mod guard;
 pub mod storage;
 
 use std::sync::OnceLock;
 
+pub use self::guard::check_address;
 use crate::connect::{self, Properties};
 use crate::options::EarlyExit;
 
@@ -63,6 +65,13 @@ impl Profile {
         Ok(Self { name: name.to_owned(), client, registry, services })
     }
 
+    fn setting(&self, key: &str) -> Option<&str> {
+        [&self.client, &self.registry, &self.services]
+            .into_iter()
+            .find_map(|part| part.get(key))
+            .map(|value| value.trim())
+    }
+
     /// Returns the error for a tool that needs an address which the profile lacks. Falling back to
     /// localhost would act on another cluster.
     #[must_use]
@@ -102,26 +111,26 @@ pub fn registry_settings() -> Properties {
 /// Returns a setting of the selected profile, such as [`SQL_URL`].
 #[must_use]
 pub fn setting(key: &str) -> Option<&'static str> {
-    let Profile { client, registry, services, .. } = selected()?;
-    [client, registry, services]
-        .into_iter()
-        .find_map(|part| part.get(key))
-        .map(|value| value.trim())
+    selected()?.setting(key)
 }
 
 /// Selects the profile that the arguments or the environment name, and returns the other arguments.
 /// An empty name selects no profile.
 ///
 /// # Errors
-/// Fails if the profile cannot be read.
+/// Fails if the profile cannot be read, or if its credentials would be sent to another cluster.
 pub fn select(arguments: &[String]) -> Result<Vec<String>, EarlyExit> {
     let (name, others) = take_option(arguments)?;
+    let is_explicit = name.is_some();
     let name = name.or_else(|| std::env::var(VARIABLE).ok()).unwrap_or_default();
     if !name.is_empty() {
         let path = storage::readable_path(&name)?.display().to_string();
         let profile = Profile::new(&name, connect::resolved_file(&path)?)
             .map_err(|reason| EarlyExit::error(format!("error: {path}: {reason}")))?;
-        SELECTED.get_or_init(|| profile);
+        let profile = SELECTED.get_or_init(|| profile);
+        if !is_explicit {
+            guard::enable(profile, &others)?;
+        }
     }
     Ok(others)
 }

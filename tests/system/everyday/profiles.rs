@@ -82,6 +82,40 @@ fn explicit_settings_override_the_profile() {
 }
 
 #[test]
+fn variable_sends_no_credentials_to_an_address_outside_the_profile() {
+    let setup = with_logins(Setup::new());
+    let _node = setup.start();
+    let other = setup.address();
+    create_profile(&setup, "p", &format!("{}:1", other.ip()));
+    create_profile(&setup, "own", &other.to_string());
+    let passwords = "printf '%s=ann:secret\\n' basic.auth.user.info sql.basic.auth.user.info";
+    shell(&setup, &format!("{passwords} >> ottla/profiles/p.properties")).unwrap();
+    fs::write(setup.directory().join("other.properties"), format!("bootstrap.servers={other}\n"))
+        .unwrap();
+    let run =
+        |arguments: &str| shell(&setup, &format!("export OTTLA_PROFILE=p; ottla {arguments}"));
+    for arguments in [
+        format!("topics --list --bootstrap-server {other}"),
+        format!("topics --list --zookeeper {}:2181", other.ip()),
+        "topics --list --command-config other.properties".to_owned(),
+        format!("console-consumer --topic t --bootstrap-server {other}"),
+        format!("console-producer --topic t --command-property bootstrap.servers={other}"),
+        format!("cluster cluster-id -b {other}"),
+        format!("replica-verification --broker-list {other}"),
+        format!("tail t --registry http://{other}"),
+        format!("status --sql http://{other}"),
+        format!("sql http://{other} -e 'SHOW TOPICS'"),
+    ] {
+        let error = run(&arguments).expect_err(&arguments);
+        assert!(error.contains("add --profile p to use them there"), "{arguments}: {error}");
+    }
+    let list = format!("topics --list --bootstrap-server {other}");
+    run(&format!("{list} --profile p")).expect("the option confirms the profile");
+    run(&format!("{list} --command-config client.properties")).expect("the file has credentials");
+    shell(&setup, &format!("export OTTLA_PROFILE=own; ottla {list}")).expect("its own address");
+}
+
+#[test]
 fn profiles_are_private_and_are_not_replaced_by_accident() {
     let setup = Setup::new();
     let fails = |script: &str, expected: &str| {

@@ -68,6 +68,7 @@ fn list_names(kind: Kind, line: &[String]) -> Result<Vec<String>, EarlyExit> {
     let line = profile::select(&line)?;
     let properties = connect::command_config(value(&line, SETTINGS))?;
     let servers = value(&line, SERVER).map_or_else(|| default_server(&line), str::to_owned);
+    profile::check_address(profile::BROKERS, &servers)?;
     connect::block_on(async {
         let admin = connect::admin(Some(&servers), properties)?;
         let query = async {

@@ -16,26 +16,30 @@ pub(super) fn has_default_server(mode: Mode) -> bool {
 /// Returns the `bootstrap.servers` setting from a client property or from the file given to a
 /// `...config` option. Falls back to the selected profile, and then to localhost:9092.
 pub fn default_server(arguments: &[String]) -> String {
-    in_properties(arguments)
-        .or_else(|| in_file(arguments))
+    given_setting(arguments, BROKERS)
         .unwrap_or_else(|| profile::setting(BROKERS).unwrap_or(LOCAL).to_owned())
+}
+
+/// Returns a setting from a client property or from the file given to a `...config` option.
+pub(crate) fn given_setting(arguments: &[String], setting: &str) -> Option<String> {
+    in_properties(arguments, setting).or_else(|| in_file(arguments, setting))
 }
 
 /// Searches options such as `--command-property`. The same setting in another option, such as
 /// `--add-config`, is data.
-fn in_properties(arguments: &[String]) -> Option<String> {
+fn in_properties(arguments: &[String], setting: &str) -> Option<String> {
     let mut option = "";
     arguments.iter().find_map(|argument| {
         let mut value = argument.as_str();
         if argument.starts_with("--") {
             (option, value) = argument.split_once('=').unwrap_or((argument, ""));
         }
-        let (key, brokers) = value.split_once('=')?;
-        (option.contains("-prop") && key == BROKERS).then(|| brokers.to_owned())
+        let (key, value) = value.split_once('=')?;
+        (option.contains("-prop") && key == setting).then(|| value.to_owned())
     })
 }
 
-fn in_file(arguments: &[String]) -> Option<String> {
+fn in_file(arguments: &[String], setting: &str) -> Option<String> {
     let next = arguments.iter().skip(1).map(String::as_str).chain([""]);
     let paths = arguments.iter().zip(next).filter_map(|(option, next)| {
         let (option, path) = option.split_once('=').unwrap_or((option, next));
@@ -43,7 +47,7 @@ fn in_file(arguments: &[String]) -> Option<String> {
         (is_config && option != MIRROR_CONFIG).then_some(path)
     });
     // The tool itself reads the file again and reports its errors.
-    paths.filter_map(|path| connect::resolved_file(path).ok()?.remove(BROKERS)).last()
+    paths.filter_map(|path| connect::resolved_file(path).ok()?.remove(setting)).last()
 }
 
 #[cfg(test)]

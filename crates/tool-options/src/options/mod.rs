@@ -15,6 +15,7 @@ mod usage;
 
 pub use arguments::{Argument, Arguments, Command};
 pub use default_server::default_server;
+pub(crate) use default_server::given_setting;
 pub use early_exit::{EarlyExit, KAFKA_VERSION, finish};
 pub use parsed::Options;
 pub use parser::Parser;

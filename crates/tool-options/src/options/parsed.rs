@@ -5,6 +5,7 @@ use std::str::FromStr;
 use super::early_exit::EarlyExit;
 use super::parser::{Arity, OptionSpec, Parser};
 use crate::mode::Mode;
+use crate::profile::guard;
 
 /// Parsed command-line options. Looking up a name that the parser did not declare is a bug in the
 /// tool and panics.
@@ -80,6 +81,21 @@ impl<'a> Options<'a> {
                 spec.in_brackets()
             ))),
         }
+    }
+
+    /// Checks that no option directs the selected profile's credentials to another cluster.
+    pub(super) fn check_addresses(&self) -> Result<(), EarlyExit> {
+        let specs = &self.parser.specs;
+        let has_bootstrap = specs.iter().any(|spec| spec.name == "bootstrap-server");
+        for (index, value) in &self.sequence {
+            let name = match specs[*index].name {
+                // In the other tools, this option takes broker IDs.
+                "broker-list" if !has_bootstrap => "bootstrap-server",
+                name => name,
+            };
+            guard::check_option(name, value.as_deref().unwrap_or_default())?;
+        }
+        Ok(())
     }
 
     fn index(&self, name: &str) -> usize {

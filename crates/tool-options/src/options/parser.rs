@@ -253,6 +253,7 @@ impl Parser {
             options.add_default("bootstrap-server", &default_server(arguments));
         }
         options.check()?;
+        options.check_addresses()?;
         Ok(options)
     }
 

@@ -5,6 +5,7 @@ use crate::mode::Mode;
 use crate::options::default_server::{default_server, has_default_server};
 use crate::options::early_exit::EarlyExit;
 use crate::options::{similar, usage};
+use crate::profile::guard;
 
 impl Command {
     /// Returns a usage error with exit code 1. Standard error gets the message and either the usage
@@ -85,6 +86,7 @@ impl Command {
             }
             let taken = take(found, joined, &arguments[index..]).map_err(reject_value)?;
             index += taken.consumed;
+            guard::check_option(found.name(), &taken.values.join(","))?;
             parsed.insert(found, taken.values);
         }
         if !self.subcommands.is_empty() {
