@@ -39,6 +39,17 @@ external:
   firstNodePort: 30010
   # Annotations for the services.
   annotations: {}
+  # Whether the services may be created although their clients need no credentials.
+  allowUnauthenticated: false
+
+# With auth.secretName, a NetworkPolicy closes the metrics port, which has no authentication and
+# reveals the names of topics and groups. The other listeners stay open to all clients.
+networkPolicy:
+  # Policies add up, so turn this off if your own policies restrict access to the nodes.
+  enabled: true
+  # The peers that may read the metrics, such as
+  # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}].
+  metricsFrom: []
 
 resources:
   requests:

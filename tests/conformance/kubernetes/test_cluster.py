@@ -125,7 +125,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
 
 @pytest.mark.long
 def test_single_node_grows_behind_load_balancers(release: Release) -> None:
-    release.apply(replicas=1, external={"type": "LoadBalancer"})
+    release.apply(replicas=1, external={"type": "LoadBalancer", "allowUnauthenticated": True})
     release.wait()
     create_orders(release)
 

@@ -44,7 +44,25 @@ def test_seeds_and_replication_fit_the_size(replicas: int, expected: int) -> Non
 
 @pytest.mark.parametrize("external", ["none", "NodePort", "LoadBalancer"])
 def test_scaling_does_not_change_the_pods(external: str) -> None:
-    assert pod_template(replicas=3, external={"type": external}) == pod_template(replicas=12, external={"type": external})
+    values = {"type": external, "allowUnauthenticated": True}
+    assert pod_template(replicas=3, external=values) == pod_template(replicas=12, external=values)
+
+
+def test_client_certificates_count_as_authentication_for_external_services() -> None:
+    values = {"tls": {"secretName": "a"}, "external": {"type": "LoadBalancer"}}
+    assert "Service/ottla-0-external" in render(config={"listener.name.external.ssl.client.auth": "required"}, **values)
+
+
+def test_secured_cluster_opens_its_metrics_only_to_chosen_peers() -> None:
+    peer = {"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}
+    config = {"ottla.console.listener": "https://0.0.0.0:9021/", "ottla.sql.listener": ""}
+    resources = render(networkPolicy={"metricsFrom": [peer]}, config=config, **EVERYTHING)
+    everyone, scrapers = resources["NetworkPolicy/ottla"]["spec"]["ingress"]
+    assert everyone == {"ports": [{"port": port} for port in [9092, 9093, 9094, 9095, 9021]]}
+    assert scrapers["ports"] == [{"port": 9464}]
+    assert scrapers["from"][1:] == [peer]
+    assert "NetworkPolicy/ottla" not in render()
+    assert "NetworkPolicy/ottla" not in render(networkPolicy={"enabled": False}, **EVERYTHING)
 
 
 def test_config_values_reach_the_node_unchanged() -> None:
@@ -92,7 +110,7 @@ def test_hook_has_the_pod_annotations() -> None:
 
 
 def test_default_node_ports_are_in_the_static_band() -> None:
-    resources = render(replicas=12, external={"type": "NodePort"})
+    resources = render(replicas=12, external={"type": "NodePort", "allowUnauthenticated": True})
     assert all(30000 <= int(port) <= 30085 for port in resources["ConfigMap/ottla-node-ports"]["data"].values())
 
 
@@ -114,7 +132,7 @@ def test_unquoted_off_turns_the_balancer_off() -> None:
 
 
 def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
-    external = {"type": "LoadBalancer", "domain": "example.org"}
+    external = {"type": "LoadBalancer", "domain": "example.org", "allowUnauthenticated": True}
     assert settings(external=external)["advertised.listeners"].endswith(",EXTERNAL://$(POD_NAME).example.org:9095")
     assert "initContainers" not in pod_template(external=external)["spec"]
     assert "Role/ottla" not in render(external=external)
@@ -126,6 +144,8 @@ def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
         ({"replicas": 0}, "replicas"),
         ({"replicaCount": 3}, "replicaCount"),
         ({"external": {"type": "Ingress"}}, "external/type"),
+        ({"external": {"type": "LoadBalancer"}}, "external.allowUnauthenticated=true"),
+        ({"external": {"type": "NodePort"}, "tls": {"secretName": "a"}}, "external.allowUnauthenticated=true"),
         ({"storage": {"size": "20GB"}}, "storage/size"),
         ({"config": {"node": {"id": 1}}}, "must not set node.id"),
         ({"config": {"num.partitions": 6, "num": {"partitions": 12}}}, "sets num.partitions twice"),

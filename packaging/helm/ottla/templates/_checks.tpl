@@ -1,8 +1,12 @@
-{{/* Rejects values that would leave the pods unable to start or to reach each other, or leave data out. */}}
+{{/* Rejects values that would leave the pods unable to start or to reach each other, leave data out, or expose it. */}}
 {{- define "ottla.check" -}}
 {{- $name := include "ottla.name" . -}}
 {{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) -}}
 {{- fail (printf "the release name %s must start with a letter and contain no dots, because it names services" .Release.Name) -}}
+{{- end -}}
+
+{{- if and (ne .Values.external.type "none") (not .Values.external.allowUnauthenticated) (not (include "ottla.authenticatesExternal" .)) -}}
+{{- fail (printf "external.type=%s would let anyone who can reach the services read and write all data; set auth.secretName, or external.allowUnauthenticated=true on a trusted network" .Values.external.type) -}}
 {{- end -}}
 
 {{- $protocol := include "ottla.protocol" . -}}

@@ -165,3 +165,16 @@ listener.name.{{ $listener }}.plain.sasl.jaas.config: >-
 {{- end -}}
 {{ toYaml $settings }}
 {{- end -}}
+
+{{/* Non-empty if the external listener requires SASL or a client certificate. */}}
+{{- define "ottla.authenticatesExternal" -}}
+{{- $settings := include "ottla.settings" . | fromYaml -}}
+{{- $protocol := get $settings "listener.security.protocol.map" | upper | nospace | printf ",%s" | regexFind ",EXTERNAL:[A-Z_]+" -}}
+{{- $clientAuth := get $settings "listener.name.external.ssl.client.auth" | default (get $settings "ssl.client.auth") -}}
+{{ if or (contains "SASL" $protocol) (and (contains "SSL" $protocol) (eq $clientAuth "required")) }}true{{ end }}
+{{- end -}}
+
+{{/* Non-empty if the chart creates its NetworkPolicy. `helm upgrade --reuse-values` omits new values. */}}
+{{- define "ottla.hasNetworkPolicy" -}}
+{{ if and .Values.auth.secretName (dig "enabled" true (.Values.networkPolicy | default dict)) }}true{{ end }}
+{{- end -}}
