@@ -13,6 +13,7 @@ mod settings;
 mod storage;
 mod variables;
 mod volumes;
+mod zookeeper;
 
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -21,6 +22,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use ottla_metadata::config::preconditions::Problem;
 use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::Node;
 use ottla_tool_options::options::{EarlyExit, finish};
@@ -47,6 +49,10 @@ Usage: ottla container entrypoint [COMMAND]...  Runs a subcommand or a program. 
 
 /// The environment variable that marks a node that was started by `launch`.
 const LAUNCHED: &str = "OTTLA_CONTAINER_LAUNCHED";
+
+/// The files and environment variables with which container runtimes identify themselves.
+const RUNTIME_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
+const RUNTIME_VARIABLES: [&str; 2] = ["container", "KUBERNETES_SERVICE_HOST"];
 
 /// The entry point writes its configuration to the first of these directories that is writable.
 /// The last one is writable even if the root file system is read-only.
@@ -99,6 +105,31 @@ pub(crate) fn ready_lines(node: &Node) -> Option<String> {
             format!("[KafkaRaftServer nodeId={id}] Kafka Server started\n")
         }
     })
+}
+
+/// Makes `ottla status` list the log directories that would be deleted with the image's container.
+pub(crate) fn report_missing_volumes(node: &Node) {
+    // `launch` has already reported an unreadable mount table.
+    let Some(Ok(volumes)) = is_launched().then(Volumes::read) else { return };
+    for path in volumes.outside(&node.directories) {
+        node.report_setting(Problem {
+            description: format!(
+                "log.dirs does not preserve {}, which is not in a volume and is deleted with the \
+                 container",
+                path.display()
+            ),
+            hint: "Mount a volume there to keep the data.".to_owned(),
+            // Tests use such containers on purpose.
+            is_urgent: false,
+        });
+    }
+}
+
+/// Returns true if this process runs in a container, whose clients cannot reach its `localhost`.
+pub(crate) fn is_inside() -> bool {
+    is_launched()
+        || RUNTIME_FILES.iter().any(|path| Path::new(path).is_file())
+        || RUNTIME_VARIABLES.iter().any(|name| std::env::var_os(name).is_some())
 }
 
 fn is_launched() -> bool {

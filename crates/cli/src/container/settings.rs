@@ -14,7 +14,7 @@ use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
 use super::origin::Origin;
 use super::variables::{BITNAMI_PREFIX, CLUSTER_ID, JAVA_OPTIONS, Meaning, Variables, meaning};
 use super::volumes::Volumes;
-use super::{bitnami, properties};
+use super::{bitnami, properties, zookeeper};
 
 /// Configuration files that users mount: Apache's path, then Bitnami's.
 const MOUNTED_FILES: [&str; 2] =
@@ -269,11 +269,7 @@ impl Settings {
 
     /// Warns that brokers that used to share a ZooKeeper ensemble no longer find each other.
     fn check_zookeeper(&mut self) {
-        let Some(ensemble) = self.values.get("zookeeper.connect") else { return };
-        let has_quorum = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"]
-            .iter()
-            .any(|setting| self.values.contains_key(*setting));
-        if !has_quorum && !ensemble.starts_with("localhost:") {
+        if zookeeper::replaces_quorum(&self.values) {
             self.warnings.push(
                 "this node forms a single-node cluster and does not find other brokers through \
                  ZooKeeper; hint: set KAFKA_CONTROLLER_QUORUM_VOTERS for a multi-node cluster"

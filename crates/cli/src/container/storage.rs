@@ -10,19 +10,20 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, ensure};
 use ottla_log::parse_directory_name;
-use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, CONTROLLER_QUORUM_VOTERS, OTTLA_AUTO_FORMAT,
 };
+use ottla_metadata::config::{ServerConfig, Values};
 use ottla_node::{MetaProperties, has_role};
+use ottla_tool_options::files;
 use ottla_world::RealDisk;
 use rustix::fs::{Access, access};
 
 use super::variables::{INITIAL_CONTROLLERS, Variables};
 use super::volumes::Volumes;
-use super::{bitnami, ottla, settings, warn};
+use super::{bitnami, ottla, settings, warn, zookeeper};
 use crate::configuration::{self, ConfigurationError};
-use crate::storage::{directories, metadata_directory};
+use crate::storage::{directories, metadata_directory, random_id};
 
 /// The default of Apache's image. It is fixed, so that the nodes of a cluster agree on it.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
@@ -89,7 +90,8 @@ impl Storage {
         if is_forbidden || !self.directories.iter().all(|directory| is_new(directory)) {
             return Ok(());
         }
-        let id = variables.cluster_id().map_or(DEFAULT_CLUSTER_ID, |(_, id)| id);
+        let default_id = self.default_cluster_id()?;
+        let id = variables.cluster_id().map_or(default_id.as_str(), |(_, id)| id);
         let mut format = ottla()?;
         format.args(["storage", "format", "--config"]).arg(&self.file);
         format.arg(format!("--cluster-id={id}"));
@@ -113,6 +115,22 @@ impl Storage {
             String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ")
         );
         Ok(())
+    }
+
+    /// Returns the ID for a new cluster if no variable sets one.
+    ///
+    /// # Errors
+    /// The node is one of several brokers that expect to share a ZooKeeper ensemble.
+    fn default_cluster_id(&self) -> Result<String> {
+        // The validated configuration no longer has the ZooKeeper settings.
+        let properties = files::properties(&self.file)?.into_iter();
+        let values: Values = properties.map(|property| (property.key, property.value)).collect();
+        if !zookeeper::replaces_quorum(&values) {
+            return Ok(DEFAULT_CLUSTER_ID.to_owned());
+        }
+        zookeeper::require_single_broker(&values)?;
+        // Clients can then tell the clusters of two such brokers apart.
+        Ok(random_id().to_string())
     }
 
     fn formats_itself(&self) -> bool {
@@ -170,6 +188,24 @@ mod tests {
         assert!(is_new(directory.path()));
         fs::create_dir(directory.path().join("orders-0")).expect("a writable directory");
         assert!(!is_new(directory.path()));
+    }
+
+    #[test]
+    fn brokers_that_share_zookeeper_never_share_a_cluster_id() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("server.properties");
+        let id = |settings: &str| {
+            let data = directory.path().display();
+            fs::write(&file, format!("log.dirs={data}\n{settings}")).expect("written");
+            Storage::inspect(&file).expect("valid settings").default_cluster_id()
+        };
+        let shared = "zookeeper.connect=zookeeper:2181\nbroker.id=1";
+        assert_ne!(id(shared).expect("a single broker"), id(shared).expect("a single broker"));
+        for setting in ["broker.id=2", "offsets.topic.replication.factor=3"] {
+            let error = id(&format!("{shared}\n{setting}")).expect_err(setting).to_string();
+            assert!(error.starts_with(setting), "{error}");
+            assert_eq!(id(setting).expect("no ZooKeeper"), DEFAULT_CLUSTER_ID);
+        }
     }
 
     #[test]

@@ -99,13 +99,18 @@ impl Volumes {
             Some(path) => format!("set KAFKA_LOG_DIRS={} to use the volume", path.display()),
             None => "mount a volume there to keep the data".to_owned(),
         };
-        for path in directories.iter().filter(|path| self.volumes_of(path).next().is_none()) {
+        for path in self.outside(directories) {
             warnings.push(format!(
                 "{} is not in a volume, so its data is deleted with the container; hint: {hint}",
                 path.display()
             ));
         }
         warnings
+    }
+
+    /// Returns the directories that are not in any volume.
+    pub(super) fn outside<'a>(&self, directories: &'a [PathBuf]) -> Vec<&'a PathBuf> {
+        directories.iter().filter(|path| self.volumes_of(path).next().is_none()).collect()
     }
 
     /// Returns the candidates that are in a volume. A mount at `/tmp` is only scratch space.

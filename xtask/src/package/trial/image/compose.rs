@@ -156,7 +156,7 @@ fn confluent(image: &Image) -> Result<()> {
     let network = Network::new(image, &["kafka", "client"])?;
     let volume = image.new_volume("/var/lib/kafka/data")?;
     let options = Options::new("kafka").volume(&volume, "/var/lib/kafka/data").variables(
-        "KAFKA_BROKER_ID=7
+        "KAFKA_BROKER_ID=0
         KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181
         KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,MY_HOST:SASL_PLAINTEXT
         KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092,MY_HOST://localhost:9092
@@ -182,8 +182,9 @@ fn confluent(image: &Image) -> Result<()> {
     ensure!(volume.join("greetings-0").is_dir(), "the data is not in the volume");
     node.wait_for_output("KAFKA_JMX_PORT has no effect")?;
     node.wait_for_output("unknown setting confluent.support.metrics.enable")?;
-    node.wait_for_output("node 7, cluster 5L6g3nShT-eMCtK--X86sw")?;
+    node.wait_for_output("node 0, cluster ")?;
     let output = node.output()?;
+    ensure!(!output.contains("5L6g3nShT"), "the cluster ID is not random:\n{output}");
     let mentions_link = ["port is", "port.9092", "service.host"].iter().any(|t| output.contains(t));
     ensure!(!mentions_link, "a service link was applied:\n{output}");
     Ok(())
