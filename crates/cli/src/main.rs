@@ -10,6 +10,7 @@
 //! - `start`, `stop`, `storage`: managing a local node
 //! - `dev`: a local cluster
 //! - `configuration`: loading a node's settings
+//! - `file_modes`: the permissions of new data
 //! - `container`: the entry point of the container image
 //! - `completion`: shell completion
 //! - `connect_worker`, `connect_topics`: a Kafka Connect worker and its internal topics
@@ -36,6 +37,8 @@ mod dev;
 #[cfg(unix)]
 #[cfg(test)]
 mod documentation_tests;
+#[cfg(unix)]
+mod file_modes;
 #[cfg(unix)]
 #[cfg(test)]
 mod launcher_tests;

@@ -5,6 +5,7 @@
 
 pub(crate) mod console;
 pub(crate) mod daemon;
+mod defaults;
 mod embedded;
 mod http_service;
 mod local_client;
@@ -33,12 +34,14 @@ use ottla_node::{Environment, Node};
 use ottla_tool_options::options::{EarlyExit, finish, most_similar};
 use ottla_world::worker::ServerRuntime;
 
+use self::defaults::{Defaults, LOOPBACK_LISTENER};
 use self::local_client::local_address;
 use self::output::Output;
 use self::services::{EmbeddedServices, ServicesRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
-use crate::container;
+use crate::storage::directories;
+use crate::{container, file_modes};
 
 const USAGE: &str = "Starts an Ottla node.
 
@@ -56,18 +59,9 @@ pub(crate) const OPTIONS: [&str; 3] = ["--override", "-daemon", "--help"];
 
 /// Defaults for a node started without a configuration file.
 const EMBEDDED: [(&str, &str); 3] = [
-    ("listeners", "PLAINTEXT://localhost:9092"),
+    ("listeners", LOOPBACK_LISTENER),
     ("log.dirs", "ottla-data"),
     ("group.initial.rebalance.delay.ms", "0"),
-];
-
-/// The schema registry, SQL and console addresses for a node started without a configuration file.
-/// A node with custom listeners is probably not the only one on the machine, so it runs these
-/// services only if they are configured.
-const EMBEDDED_SERVICES: [(&str, &str); 3] = [
-    (broker::OTTLA_REGISTRY_LISTENER.name(), "localhost:8081"),
-    (broker::OTTLA_SQL_LISTENER.name(), "localhost:8088"),
-    (broker::OTTLA_CONSOLE_LISTENER.name(), console::DEFAULT_ADDRESS),
 ];
 
 /// How long a runtime's remaining tasks may take after the node has stopped.
@@ -102,6 +96,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 /// Runs a node until it is stopped. Everything it prints goes through `output`.
 fn run_node(options: &Options, output: &Output) -> ExitCode {
+    file_modes::restrict_new_files();
     let environment = Environment::real(Arc::new(log_levels::init(output)));
     let outcome = serve(options, environment, output);
     if let Err(error) = &outcome {
@@ -153,52 +148,63 @@ pub(crate) fn options(arguments: &[String]) -> Result<Options> {
 
 /// Reads the configuration, with the embedded defaults if there is no file.
 pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Notice>)> {
-    let file = options.file.as_deref().map(Path::new);
-    let (mut config, notices) =
-        configuration::read(file, &options.overrides).map_err(|error| match error {
-            ConfigurationError::File(error) => anyhow::anyhow!(
-                "{error}\n  hint: specify a readable file, or omit it to start a broker with \
-                 defaults on localhost:9092"
-            ),
-            ConfigurationError::Invalid(errors) => anyhow::anyhow!(
-                "invalid configuration\n  {}\n  hint: correct these values in the file or after \
-                 --override; the names and defaults are Kafka's",
-                errors.join("\n  ")
-            ),
-        })?;
-    if options.file.is_none() {
-        if !config.is_configured(broker::LISTENERS) {
-            // A user who moves or disables SQL does not expect its second port.
-            if !config.is_configured(broker::OTTLA_SQL_LISTENER) {
-                config.set_default(broker::OTTLA_SQL_POSTGRES_LISTENER.name(), "localhost:5439");
-            }
-            for (key, value) in EMBEDDED_SERVICES {
-                config.set_default(key, value);
-            }
-        }
-        for (key, value) in EMBEDDED {
-            if !(key == "log.dirs" && config.is_configured(broker::LOG_DIR)) {
-                config.set_default(key, value);
-            }
-        }
-    }
+    let (mut config, notices) = read_configuration(options)?;
+    add_embedded_defaults(options, &mut config);
     Ok((config, notices))
 }
 
-fn serve(options: &Options, environment: Environment, output: &Output) -> Result<()> {
-    let started_at = std::time::Instant::now();
-    panics::install_hook(output, &environment.jobs);
-    let (config, notices) = configuration(options)?;
+fn read_configuration(options: &Options) -> Result<(ServerConfig, Vec<Notice>)> {
+    let file = options.file.as_deref().map(Path::new);
+    configuration::read(file, &options.overrides).map_err(|error| match error {
+        ConfigurationError::File(error) => anyhow::anyhow!(
+            "{error}\n  hint: specify a readable file, or omit it to start a broker with \
+             defaults on localhost:9092"
+        ),
+        ConfigurationError::Invalid(errors) => anyhow::anyhow!(
+            "invalid configuration\n  {}\n  hint: correct these values in the file or after \
+             --override; the names and defaults are Kafka's",
+            errors.join("\n  ")
+        ),
+    })
+}
+
+fn add_embedded_defaults(options: &Options, config: &mut ServerConfig) {
+    if options.file.is_some() {
+        return;
+    }
+    for (key, value) in EMBEDDED {
+        if !(key == "log.dirs" && config.is_configured(broker::LOG_DIR)) {
+            config.set_default(key, value);
+        }
+    }
+}
+
+/// Returns the configuration of a node that is about to start, and logs the notices about it.
+fn prepare(options: &Options) -> Result<(ServerConfig, Defaults)> {
+    let (mut config, mut notices) = read_configuration(options)?;
+    // A new node with custom listeners is probably not the only one on the machine.
+    let runs_all_services = options.file.is_none() && !config.is_configured(broker::LISTENERS);
+    add_embedded_defaults(options, &mut config);
     if let Some(file) = &options.file {
         relative_directories::check_working_directory(Path::new(file), &config)?;
     }
-    let services_config = config.clone();
+    let mut defaults = Defaults::read(&config);
+    notices.extend(defaults.add_listener(&mut config));
+    defaults.add_services(&mut config, runs_all_services);
     for notice in notices.into_iter().chain(container::ignored_variables_notice(&config)) {
         match notice {
             Notice::Info(text) => tracing::info!("{text}"),
             Notice::Warn(text) => tracing::warn!("{text}"),
         }
     }
+    Ok((config, defaults))
+}
+
+fn serve(options: &Options, environment: Environment, output: &Output) -> Result<()> {
+    let started_at = std::time::Instant::now();
+    panics::install_hook(output, &environment.jobs);
+    let (config, mut defaults) = prepare(options)?;
+    let services_config = config.clone();
     let runtime = ServerRuntime::new(runtime_threads()?)?;
     let services_runtime = ServicesRuntime::new(&config)?;
     let outcome = runtime.block_on(async {
@@ -208,17 +214,21 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             tracing::info!(signal, "stopping before the start is complete");
         };
         let started = Node::start_until(config, environment, stopped).await;
+        defaults.record_start(started.is_ok());
         let Some(mut node) = started.map_err(|error| anyhow::anyhow!("{error}"))? else {
             tracing::info!("stopped");
             return Ok(());
         };
         container::record_start();
+        container::report_missing_volumes(&node);
+        warn_about_readable_data(&node, &services_config);
         let mut services = EmbeddedServices::default();
-        let uses_defaults = options.file.is_none();
+        let uses_defaults = options.file.is_none() || defaults.runs_sql();
         let embedded =
             services_runtime.enter(services.start(&node, &services_config, uses_defaults));
         let mut failure = None;
         if signals.unless_stopped(embedded).await.is_some() {
+            defaults.record_services(services.running(), &node.topics());
             output.print(&startup_message(&node, &services, started_at.elapsed()));
             if let Some(lines) = container::ready_lines(&node) {
                 output.print(&lines);
@@ -243,6 +253,22 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     services_runtime.shut_down(TASKS_TIMEOUT);
     runtime.shutdown_timeout(TASKS_TIMEOUT);
     outcome
+}
+
+/// Warns if local users can bypass the node's authentication or ACLs by reading its files.
+fn warn_about_readable_data(node: &Node, config: &ServerConfig) {
+    let has_authorizer =
+        config.text(broker::AUTHORIZER_CLASS_NAME).is_some_and(|class| !class.is_empty());
+    if !has_authorizer && !local_client::is_secured(config, &node.listening) {
+        return;
+    }
+    for path in directories(config).iter().filter(|path| file_modes::is_readable_by_all(path)) {
+        let path = path.display();
+        tracing::warn!(
+            "every user of this machine can read the records and credentials in {path}; hint: \
+             chmod o-rwx {path}"
+        );
+    }
 }
 
 /// Returns the number of threads for requests, which is chosen as in any tokio program.

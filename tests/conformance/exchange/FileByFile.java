@@ -118,7 +118,7 @@ final class FileByFile {
     /** Lock files and the levels that only a tool writes apart. */
     private static List<String> folders(Node node) throws Exception {
         List<String> names = new ArrayList<>(Pair.names(node.data));
-        names.removeAll(List.of(".lock", "bootstrap.checkpoint", "cleaner-offset-checkpoint"));
+        names.removeAll(List.of(".lock", "bootstrap.checkpoint", "cleaner-offset-checkpoint", "ottla-defaults"));
         return names;
     }
 

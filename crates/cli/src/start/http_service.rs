@@ -105,6 +105,7 @@ pub(super) fn with_variables(entries: Vec<Property>) -> Result<Values> {
 fn serve<P: HttpService>(file: Option<&str>, overrides: Values, output: &Output) -> Result<()> {
     let _levels = log_levels::init(output);
     ottla_world::real::raise_open_files_limit();
+    crate::file_modes::restrict_new_files();
     let entries = file.map(files::properties).transpose().map_err(|error| {
         anyhow::anyhow!("{error}\n  hint: specify a readable file, or omit it to use the defaults")
     })?;

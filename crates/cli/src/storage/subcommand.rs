@@ -19,6 +19,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let arguments = arguments::command().parse(arguments)?;
+    crate::file_modes::restrict_new_files();
     match arguments.subcommand {
         Some("info") => info::info(&configuration(&arguments)?),
         Some("format") => format::format(&arguments, &configuration(&arguments)?),

@@ -2,6 +2,7 @@
 //! the service is started directly.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -28,6 +29,10 @@ pub fn test_package(mut machine: Machine, debian: &Path) -> Result<()> {
         "bash-completion/completions/ottla",
     ];
     has_files(&machine.resolve("/usr/share"), &files)?;
+    for path in [SETTINGS, "/var/lib/ottla", "/var/lib/ottla/data/meta.properties"] {
+        let mode = fs::metadata(machine.resolve(path))?.permissions().mode();
+        ensure!(mode & 0o007 == 0, "other users have access to {path}");
+    }
     machine.adapt_file(&machine.resolve(SETTINGS))?;
     start_service(&mut machine)?;
     machine.follow_readme()?;

@@ -126,7 +126,8 @@ pub const LISTENERS: BrokerSetting<List> = key(
     Rule::NonEmpty,
     UpdateMode::ReadOnly,
     Effect::Full,
-    "The endpoints that the server binds, as NAME://host:port; an empty host binds every address.",
+    "The endpoints that the server binds, as NAME://host:port; an empty host binds every address. \
+     For a single node that formatted itself outside a container, the default host is localhost.",
 )
 .typed();
 
