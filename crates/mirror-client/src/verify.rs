@@ -27,6 +27,8 @@ pub struct Verification {
     pub partitions: Vec<PartitionStatus>,
     /// The notes, followed by the differences.
     pub findings: BTreeSet<Finding>,
+    /// The differences that [`Verification::accept`] has taken out of `findings`.
+    pub accepted: BTreeSet<Finding>,
 }
 
 impl Verification {
@@ -34,6 +36,21 @@ impl Verification {
     #[must_use]
     pub fn is_safe(&self) -> bool {
         !self.findings.iter().any(|finding| finding.is_unsafe)
+    }
+
+    /// Accepts the unsafe differences in a setting, named as `SETTING` or `TOPIC:SETTING`. Returns
+    /// false if there are none.
+    pub fn accept(&mut self, name: &str) -> bool {
+        let (topic, setting) =
+            name.split_once(':').map_or((None, name), |(topic, setting)| (Some(topic), setting));
+        let is_named = |finding: &Finding| {
+            finding.is_unsafe
+                && finding.setting.as_deref() == Some(setting)
+                && (topic.is_none() || finding.topic.as_deref() == topic)
+        };
+        self.accepted.extend(self.findings.iter().filter(|finding| is_named(finding)).cloned());
+        self.findings.retain(|finding| !is_named(finding));
+        self.accepted.iter().any(is_named)
     }
 }
 
@@ -77,7 +94,7 @@ impl MirrorClient {
         let reachable = partitions.iter().filter(|row| row.is_source_fresh);
         let comparisons: Vec<_> = reachable.map(|row| self.compare_records(row)).collect();
         findings.extend(stream::iter(comparisons).buffered(PARALLEL_PARTITIONS).concat().await);
-        Ok(Verification { partitions, findings })
+        Ok(Verification { partitions, findings, accepted: BTreeSet::new() })
     }
 
     /// Compares a partition's records up to the end offset in `row`.

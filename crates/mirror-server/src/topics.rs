@@ -2,6 +2,7 @@
 
 mod differences;
 mod omissions;
+mod strictness;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -233,6 +234,7 @@ impl Selected {
             }
             self.described.insert(name, value);
         }
+        strictness::split_timestamp_limit(&mut self.described, "");
         self.source.configs = Ok(copied);
     }
 }

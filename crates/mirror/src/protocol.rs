@@ -206,6 +206,9 @@ pub struct Finding {
     pub text: String,
     #[serde(default)]
     pub scope: Scope,
+    /// The setting that differs, by whose name an operator can accept the difference.
+    #[serde(default)]
+    pub setting: Option<String>,
 }
 
 /// Whether a [`Finding`] results from a comparison.
@@ -253,7 +256,13 @@ impl Finding {
 
     /// Creates a finding that the operator only has to know about.
     pub fn note(text: impl Into<String>) -> Self {
-        Self { is_unsafe: false, topic: None, text: text.into(), scope: Scope::Compared }
+        let text = text.into();
+        Self { is_unsafe: false, topic: None, text, scope: Scope::Compared, setting: None }
+    }
+
+    /// Creates a finding about a setting that has different values in the two clusters.
+    pub fn for_setting(name: &str, is_unsafe: bool, text: impl Into<String>) -> Self {
+        Self { is_unsafe, setting: Some(name.to_owned()), ..Self::note(text) }
     }
 
     /// Creates a finding about something that the mirror leaves out on purpose.

@@ -43,6 +43,8 @@ final class Deployment {
           "transaction.state.log.min.isr=" + (size - 1),
           "share.coordinator.state.topic.min.isr=" + (size - 1),
           "group.initial.rebalance.delay.ms=0",
+          // Kafka 3.9's default, which --verify requires of the destination too.
+          "log.message.timestamp.after.max.ms=" + Long.MAX_VALUE,
           "log.cleaner.backoff.ms=1000",
           "log.cleaner.dedupe.buffer.size=4194304",
           "mirror.metadata.refresh.interval.ms=5000");

@@ -35,6 +35,7 @@ final class Migration {
         allow() { ottla acls --bootstrap-server kafka-1:9092 --add --allow-principal "$@"; }
         allow User:mirror --operation Read --operation DescribeConfigs --topic '*'
         allow User:mirror --operation Describe --group '*' --cluster
+        allow User:mirror --operation DescribeConfigs --cluster
         allow User:app --operation All --topic '*' --group '*' --transactional-id shop
         """);
     Shop.createTopics(source);

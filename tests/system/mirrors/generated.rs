@@ -1,4 +1,5 @@
 //! Random differences between two clusters. If `--verify` names none, an application must notice none.
+//! If only the brokers' settings differ, that also holds whenever `--verify` succeeds.
 //!
 //! `OTTLA_TEST_ROUNDS` sets the number of pairs of clusters. The first pair has no difference.
 
@@ -127,10 +128,13 @@ fn check(differences: &[Difference], never_checked: &[String]) -> Result<Vec<Str
     let lines = run.stdout.lines().map(str::to_owned).filter(|line| !never_checked.contains(line));
     let named: Vec<_> =
         lines.filter(|line| labels.iter().any(|label| line.starts_with(label))).collect();
+    let is_setting = |difference: &Difference| {
+        matches!(difference, Difference::SourceBroker(_) | Difference::DestinationBroker(_))
+    };
     if differences.is_empty() {
         let names_none = named.iter().all(|line| line.starts_with("UNCHECKED"));
         assert!(run.code == Some(0) && names_none, "the clusters are equal: {run:?}");
-    } else if run.code != Some(0) || !named.is_empty() {
+    } else if run.code != Some(0) || !(named.is_empty() || differences.iter().all(is_setting)) {
         println!("  status {:?}: {named:?} {}", run.code, run.stderr.trim());
         return Ok(named);
     }

@@ -148,6 +148,42 @@ fn acls_wait_until_they_cannot_stop_or_lock_out_a_node() {
     verify(&pair, 0, "additional ACLs");
 }
 
+#[test]
+fn stricter_settings_fail_until_each_is_accepted() {
+    let source = "transaction.max.timeout.ms=3600000\nlog.retention.hours=1000\n\
+                  group.max.session.timeout.ms=60000\n";
+    let [source, destination] = [source, ""].map(|lines| start_cluster(1, lines, |setup| setup));
+    let pair = Pair { source, destination };
+    let timestamps = [
+        ("message.timestamp.type", "LogAppendTime"),
+        ("message.timestamp.after.max.ms", "86400000"),
+        ("message.timestamp.before.max.ms", "86400000"),
+    ];
+    pair.source.client(1).create_topic("t", 1, &timestamps);
+    pair.create("");
+    pair.wait_until_copied("t");
+    let stricter = [
+        "message.timestamp.after.max.ms",
+        "message.timestamp.type",
+        "retention.ms",
+        "transaction.max.timeout.ms",
+    ];
+    verify(&pair, 1, &format!("--accept {} if", stricter.join(",")))
+        .prints("NOTE: The brokers have group.max.session.timeout.ms=60000")
+        .prints("NOTE: Topic 't' has message.timestamp.before.max.ms");
+
+    let accept = |names: &str| pair.run(&format!("--verify --mirror m --accept {names}"));
+    let others = stricter[1..].join(",");
+    accept(&format!("{others},other:{}", stricter[0]))
+        .failure()
+        .prints("UNSAFE: Topic 't' has message.timestamp.after.max.ms=86400000")
+        .prints("matches no unsafe difference");
+    accept(&format!("{others} --accept t:{}", stricter[0]))
+        .success()
+        .prints("ACCEPTED: The brokers have transaction.max.timeout.ms=3600000")
+        .prints("UNCHECKED: Client quotas");
+}
+
 fn batch(key: &str, value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(now_ms(), Some(key.as_bytes()), Some(value), &[]).expect("the record is valid");

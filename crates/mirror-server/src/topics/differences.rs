@@ -8,20 +8,12 @@ use ottla_mirror::config::SCHEMAS_TOPIC;
 use ottla_mirror::protocol::Finding;
 use ottla_mirror::state::{MirrorTopic, Rejection, Stored, scoped};
 
+use super::strictness::{Stricter, limit};
 use super::{Selected, effective, partition_count};
 use crate::link::Link;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
-
-/// The settings that are not copied by default, although a client can notice another value.
-const NOTICEABLE: [&str; 5] = [
-    "confluent.key.schema.validation",
-    "confluent.value.schema.validation",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-];
 
 /// The settings for which a higher value, or -1, allows or keeps more.
 const LIMITS: [&str; 6] = [
@@ -76,12 +68,16 @@ pub(super) fn settings(link: &Link, image: &MetadataImage, selected: &Selected) 
         match entry.skipped.get(name) {
             _ if here.is_some() && here == there => None,
             Some(reason) if entry.copied.get(name) == theirs.get(name) => {
-                Some(Finding::note(format!("Topic '{topic}' was copied without {name}. {reason}")))
+                let is_stricter = Stricter::for_topic(name)
+                    .zip(there.zip(here))
+                    .is_some_and(|(stricter, (there, here))| stricter.holds(&there, &here));
+                let text = format!("Topic '{topic}' was copied without {name}. {reason}");
+                Some(Finding::for_setting(name, is_stricter, text))
             }
             _ => {
                 let (there, here) = there.zip(here)?;
                 let is_unsafe = !is_harmless(name, &there, &here);
-                Some(Finding { is_unsafe, ..Finding::note(differs(topic, name, &there, &here)) })
+                Some(Finding::for_setting(name, is_unsafe, differs(topic, name, &there, &here)))
             }
         }
     });
@@ -90,9 +86,6 @@ pub(super) fn settings(link: &Link, image: &MetadataImage, selected: &Selected) 
 
 /// Returns true if a setting's value here neither rejects a client nor deletes a record earlier.
 fn is_harmless(name: &str, there: &str, here: &str) -> bool {
-    let limit = |value: &str| {
-        value.parse::<i64>().ok().map(|limit| u64::try_from(limit).unwrap_or(u64::MAX))
-    };
     if LIMITS.contains(&name) {
         limit(here).zip(limit(there)).is_some_and(|(here, there)| here >= there)
     } else {
@@ -129,19 +122,17 @@ pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) 
     };
     for (name, there) in selected.described.iter().filter(|(name, _)| !is_compared(name)) {
         let Some(here) = effective(link, name, own).filter(|here| here != there) else { continue };
-        if name == UNCLEAN_ELECTION && here == "true" {
-            findings.push(Finding::difference(format!(
-                "{} An election here can lose acknowledged records.",
-                differs(topic, name, there, &here)
-            )));
+        let (is_unsafe, consequence) = if name == UNCLEAN_ELECTION && here == "true" {
+            (true, " An election here can lose acknowledged records.")
         } else if name == "cleanup.policy" && here.contains("delete") && !there.contains("delete") {
-            findings.push(Finding::difference(format!(
-                "{} Retention would delete its records here.",
-                differs(topic, name, there, &here)
-            )));
-        } else if NOTICEABLE.contains(&name.as_str()) || super::INHERITED.contains(&name.as_str()) {
-            findings.push(Finding::note(differs(topic, name, there, &here)));
-        }
+            (true, " Retention would delete its records here.")
+        } else if let Some(stricter) = Stricter::for_topic(name) {
+            (stricter.holds(there, &here), "")
+        } else {
+            continue;
+        };
+        let text = differs(topic, name, there, &here) + consequence;
+        findings.push(Finding::for_setting(name, is_unsafe, text));
     }
     findings.into_iter().map(|finding| finding.about(topic)).collect()
 }
@@ -154,7 +145,8 @@ struct Durability {
 }
 
 impl Durability {
-    /// Weaker durability is unsafe unless the destination is too small for more.
+    /// Weaker durability is unsafe unless the destination is too small for more. So is a higher
+    /// minimum that stops writes after fewer failures.
     fn compare(self, topic: &str, source: Self, broker_count: usize) -> Vec<Finding> {
         let mut findings = Vec::new();
         if self.replicas < source.replicas {
@@ -169,7 +161,7 @@ impl Durability {
                 "Topic '{topic}' has {} replicas on the source and {} on the destination. {advice}",
                 source.replicas, self.replicas
             );
-            findings.push(Finding { is_unsafe, ..Finding::note(text) });
+            findings.push(Finding::for_setting("replication.factor", is_unsafe, text));
         }
         if self.min_isr < source.min_isr.min(self.replicas) {
             let text = format!(
@@ -177,10 +169,20 @@ impl Durability {
                 differs(topic, MIN_ISR, &source.min_isr.to_string(), &self.min_isr.to_string())
             );
             // The source's value would leave no replica to spare.
-            findings
-                .push(Finding { is_unsafe: source.min_isr < self.replicas, ..Finding::note(text) });
+            findings.push(Finding::for_setting(MIN_ISR, source.min_isr < self.replicas, text));
+        }
+        if self.min_isr > source.min_isr && self.spare_replicas() < source.spare_replicas() {
+            let text = format!(
+                "{} Writes with acks=all stop here after fewer broker failures.",
+                differs(topic, MIN_ISR, &source.min_isr.to_string(), &self.min_isr.to_string())
+            );
+            findings.push(Finding::for_setting(MIN_ISR, true, text));
         }
         findings
+    }
+
+    fn spare_replicas(self) -> usize {
+        self.replicas - self.min_isr
     }
 }
 
@@ -213,6 +215,7 @@ mod tests {
             (1, 1, 3, &[true]),
             (1, 1, 1, &[false]),
             (3, 1, 3, &[true]),
+            (3, 3, 3, &[true]),
             (2, 1, 2, &[false, false]),
         ] {
             let findings = Durability { replicas, min_isr }.compare("t", source, broker_count);

@@ -4,27 +4,17 @@ use std::collections::BTreeSet;
 
 use ottla_client_core::admin::{ConfigResource, ConfigResourceKind, DescribeConfigsOptions};
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::{broker, resolve};
+use ottla_metadata::config::{Layers, Values, broker, resolve, topic};
 use ottla_mirror::config::belongs_to_brokers;
 use ottla_mirror::protocol::Finding;
 use ottla_mirror::state::{MirrorTopic, Status, Stored};
 use ottla_wire::Uuid;
 
+use super::strictness::{BROKER_SETTINGS, TOPIC_SETTINGS, split_timestamp_limit};
 use super::{Selected, is_eligible};
 use crate::link::Link;
 use crate::sentence;
 use crate::source::{MirrorError, SourceMetadata};
-
-/// The broker settings that decide whether a client's request is accepted, or what it does.
-const BROKER_SETTINGS: [&str; 7] = [
-    "auto.create.topics.enable",
-    "group.max.session.timeout.ms",
-    "group.min.session.timeout.ms",
-    "num.partitions",
-    "offsets.retention.minutes",
-    "socket.request.max.bytes",
-    "transaction.max.timeout.ms",
-];
 
 /// Reports the source's topics that are neither `selected` nor stopped here.
 pub(super) fn topics(
@@ -62,7 +52,8 @@ pub(super) fn topics(
     findings
 }
 
-/// Compares the replicas of the coordinators' topics that the source uses.
+/// Compares the replicas of the coordinators' topics that the source uses. Fewer replicas are unsafe
+/// unless the destination is too small for more.
 pub(super) fn coordinators(
     link: &Link,
     image: &MetadataImage,
@@ -90,9 +81,10 @@ pub(super) fn coordinators(
             )));
         }
         (here < there).then(|| {
-            Finding::note(format!(
+            let text = format!(
                 "Topic '{name}' has {there} replicas on the source and {here} on the destination."
-            ))
+            );
+            Finding::for_setting(setting.name(), here < image.brokers.len(), text)
         })
     });
     findings.collect()
@@ -107,8 +99,7 @@ pub(super) async fn broker_settings(
     let resources: Vec<_> = ids
         .map(|id| ConfigResource { kind: ConfigResourceKind::Broker, name: id.to_string() })
         .collect();
-    let keys = Some(BROKER_SETTINGS.map(str::to_owned).into());
-    let options = DescribeConfigsOptions { keys, ..DescribeConfigsOptions::default() };
+    let options = DescribeConfigsOptions::default();
     let described = link.source.admin()?.describe_configs(&resources, &options).await;
     let mut findings = vec![Finding::unchecked(
         "Client quotas, group settings and passwords are neither copied nor compared.",
@@ -119,16 +110,43 @@ pub(super) async fn broker_settings(
         ));
         return Ok(findings);
     };
+    let mut source: Values =
+        entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect();
+    split_timestamp_limit(&mut source, "log.");
     let values = link.host.broker.values();
-    let differences = entries.into_iter().filter_map(|entry| {
-        let key = broker::find(&entry.name)?;
-        let here = resolve::broker(&key.key, &[], values.layers()).into_iter().next()?.value?;
-        let there = entry.value.filter(|there| there.trim() != here.trim())?;
-        Some(Finding::note(format!(
-            "The brokers have {}={there} on the source and {here} on the destination.",
-            entry.name
-        )))
-    });
-    findings.extend(differences);
+    findings.extend(broker_differences(&source, values.layers()));
+    findings.extend(topic_default_differences(&source, values.layers()));
     Ok(findings)
+}
+
+fn broker_differences(source: &Values, destination: Layers<'_>) -> Vec<Finding> {
+    let differences = BROKER_SETTINGS.into_iter().filter_map(|(name, stricter)| {
+        let key = broker::find(name)?;
+        let here = resolve::broker(&key.key, &[], destination).into_iter().next()?.value?;
+        let there = source.get(name).filter(|there| there.trim() != here.trim())?;
+        let text =
+            format!("The brokers have {name}={there} on the source and {here} on the destination.");
+        Some(Finding::for_setting(name, stricter.holds(there, &here), text))
+    });
+    differences.collect()
+}
+
+/// Reports the stricter defaults, which apply to the topics that are created after the switch.
+fn topic_default_differences(source: &Values, destination: Layers<'_>) -> Vec<Finding> {
+    let differences = TOPIC_SETTINGS.into_iter().filter_map(|(name, stricter)| {
+        let key = topic::find(name)?;
+        let default = key.synonyms.iter().find(|synonym| source.contains_key(synonym.name))?;
+        let there =
+            resolve::topic_value(key, None, Layers { broker: None, cluster: None, file: source });
+        let here = resolve::topic_value(key, None, destination);
+        stricter.holds(&there, &here).then(|| {
+            let text = format!(
+                "New topics get {name}={there} on the source and {here} on the destination. The \
+                 brokers' setting is {}.",
+                default.name
+            );
+            Finding::for_setting(name, true, text)
+        })
+    });
+    differences.collect()
 }

@@ -10,8 +10,8 @@ const ABOUT: &str = "Creates and manages cluster mirrors, which copy topics from
                      and keep every offset. Connect to the destination cluster.";
 
 /// The options that only some actions accept.
-const DETAILS: [&str; 7] =
-    ["mirror", "mirror-config", "topics", "timeout", "failed", "json", "dry-run"];
+const DETAILS: [&str; 8] =
+    ["mirror", "mirror-config", "topics", "timeout", "accept", "failed", "json", "dry-run"];
 const WITH_FILE: &[&str] = &["mirror", "mirror-config"];
 const WITH_TOPICS: &[&str] = &["mirror", "topics"];
 
@@ -58,6 +58,8 @@ pub(super) struct Arguments {
     /// The compiled `topics`.
     pub selection: Patterns,
     pub timeout: Duration,
+    /// The settings whose differences do not fail `--verify`.
+    pub accepted: Vec<String>,
     pub only_failed: bool,
     pub is_json: bool,
     pub is_dry_run: bool,
@@ -89,6 +91,13 @@ pub(super) fn parser() -> Parser {
         .described_as("seconds")
         .value_type("Integer")
         .defaults_to(60);
+    parser
+        .value(
+            "accept",
+            "With --verify, comma-separated settings whose differences are acceptable, each as \
+             SETTING or TOPIC:SETTING. May be repeated.",
+        )
+        .described_as("settings");
     parser.flag("failed", "With --describe, show only the failed partitions.");
     parser.flag("json", "With --describe, print JSON.");
     parser.flag(
@@ -123,6 +132,7 @@ impl Arguments {
         }
         let file = options.value("mirror-config")?.map(connect::properties_file).transpose()?;
         let seconds: u32 = options.number("timeout")?.expect("the option has a default");
+        let accepted = options.values("accept").iter().flat_map(|list| list.split(','));
         Ok(Self {
             action,
             mirror: options.value("mirror")?.unwrap_or_default().to_owned(),
@@ -130,6 +140,7 @@ impl Arguments {
             selection: Patterns::new(&topics).map_err(EarlyExit::error)?,
             topics,
             timeout: Duration::from_secs(seconds.into()),
+            accepted: accepted.map(|name| name.trim().to_owned()).collect(),
             only_failed: options.has("failed"),
             is_json: options.has("json"),
             is_dry_run: options.has("dry-run"),
@@ -145,7 +156,7 @@ impl Action {
             Self::Start => (WITH_TOPICS, &["dry-run"]),
             Self::Pause | Self::Resume | Self::Recover | Self::Stop => (WITH_TOPICS, &[]),
             Self::Promote => (WITH_TOPICS, &["timeout"]),
-            Self::Verify => (&["mirror"], &["topics"]),
+            Self::Verify => (&["mirror"], &["topics", "accept"]),
             Self::Delete => (&["mirror"], &[]),
             Self::List => (&[], &[]),
             Self::Describe => (&[], &["mirror", "failed", "json"]),

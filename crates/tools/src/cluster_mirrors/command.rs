@@ -134,20 +134,27 @@ impl Command {
     }
 
     async fn verify(&self) -> Result<(), EarlyExit> {
-        let Arguments { mirror, topics, .. } = &self.arguments;
-        let verification = self.client.verify(mirror, topics).await.map_err(failure)?;
+        let Arguments { mirror, topics, accepted, .. } = &self.arguments;
+        let mut verification = self.client.verify(mirror, topics).await.map_err(failure)?;
+        for name in accepted {
+            if !verification.accept(name) {
+                warn([format!("--accept {name} matches no unsafe difference.")]);
+            }
+        }
         let mut findings = Vec::from_iter(&verification.findings);
         findings.sort_by_key(|finding| (finding.is_unsafe, Reverse(finding.scope)));
-        let mut lines: Vec<_> = findings
-            .iter()
-            .map(|finding| format!("{}: {}", finding.label(), finding.text))
+        let accepted = verification.accepted.iter().map(|finding| ("ACCEPTED", finding));
+        let others = findings.iter().map(|finding| (finding.label(), *finding));
+        let mut lines: Vec<_> = accepted
+            .chain(others)
+            .map(|(label, finding)| format!("{label}: {}", finding.text))
             .collect();
         // A finding about a group is repeated for each of its topics.
         let mut seen = BTreeSet::new();
         lines.retain(|line| seen.insert(line.clone()));
         print(lines)?;
         if !verification.is_safe() {
-            return Err(EarlyExit::error("It is not safe to switch to the destination."));
+            return Err(EarlyExit::error(display::unsafe_verdict(&findings)));
         }
         output::line(format_args!(
             "Verified {} of {} in mirror {mirror}. It is safe to switch.",

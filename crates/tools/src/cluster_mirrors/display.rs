@@ -1,11 +1,11 @@
 //! Formats mirrors and their partitions. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_cluster_view::format::join_truncated;
 use ottla_cluster_view::text::visible;
 use ottla_mirror::config::Patterns;
-use ottla_mirror::protocol::{MirrorListing, PartitionStatus};
+use ottla_mirror::protocol::{Finding, MirrorListing, PartitionStatus};
 use ottla_mirror_client::error_message;
 use serde_json::{Value, json};
 
@@ -62,6 +62,21 @@ pub(super) fn json(partitions: &[PartitionStatus]) -> Value {
         })
     };
     partitions.iter().map(object).collect()
+}
+
+/// Returns the error of a failed verification, with a hint if settings differ.
+pub(super) fn unsafe_verdict(findings: &[&Finding]) -> String {
+    let verdict = "It is not safe to switch to the destination.";
+    let differences = findings.iter().filter(|finding| finding.is_unsafe);
+    let settings: BTreeSet<_> = differences.filter_map(|found| found.setting.as_deref()).collect();
+    if settings.is_empty() {
+        return verdict.to_owned();
+    }
+    format!(
+        "{verdict}\n  hint: change the destination's settings, or add --accept {} if no client \
+         depends on them",
+        visible(&Vec::from_iter(settings).join(","))
+    )
 }
 
 /// Returns one line for each distinct error.

@@ -1,0 +1,168 @@
+//! Decides whether the destination's value of a setting is stricter than the source's: whether it
+//! can reject a client, or change or delete a record, where the source does not. Performs no I/O.
+
+use std::collections::BTreeSet;
+
+use ottla_metadata::config::Values;
+
+/// The values of a setting that are stricter than a given value.
+#[derive(Clone, Copy)]
+pub(super) enum Stricter {
+    /// A lower number. A negative number means no limit.
+    Lower,
+    /// A lower number. Zero means no limit.
+    LowerExceptZero,
+    Higher,
+    Enabled,
+    Disabled,
+    /// A list that lacks a rebalance protocol.
+    FewerProtocols,
+    /// Any other value, because each has an effect that the others lack.
+    Other,
+    Never,
+}
+
+const BEFORE_MAX_MS: &str = "message.timestamp.before.max.ms";
+const AFTER_MAX_MS: &str = "message.timestamp.after.max.ms";
+
+/// The topic settings whose values a client can notice.
+pub(super) const TOPIC_SETTINGS: [(&str, Stricter); 13] = [
+    ("cleanup.policy", Stricter::Other),
+    ("compression.type", Stricter::Never),
+    ("confluent.key.schema.validation", Stricter::Enabled),
+    ("confluent.value.schema.validation", Stricter::Enabled),
+    ("delete.retention.ms", Stricter::Lower),
+    ("max.compaction.lag.ms", Stricter::Lower),
+    ("max.message.bytes", Stricter::Lower),
+    (AFTER_MAX_MS, Stricter::Lower),
+    (BEFORE_MAX_MS, Stricter::Lower),
+    ("message.timestamp.type", Stricter::Other),
+    ("min.compaction.lag.ms", Stricter::Lower),
+    ("retention.bytes", Stricter::Lower),
+    ("retention.ms", Stricter::Lower),
+];
+
+/// The broker settings whose values a client can notice, apart from the defaults for topics.
+pub(super) const BROKER_SETTINGS: [(&str, Stricter); 30] = [
+    ("auto.create.topics.enable", Stricter::Disabled),
+    ("connections.max.idle.ms", Stricter::Lower),
+    ("connections.max.reauth.ms", Stricter::LowerExceptZero),
+    ("delete.topic.enable", Stricter::Disabled),
+    ("group.consumer.max.size", Stricter::Lower),
+    ("group.consumer.session.timeout.ms", Stricter::Lower),
+    ("group.coordinator.rebalance.protocols", Stricter::FewerProtocols),
+    ("group.max.session.timeout.ms", Stricter::Lower),
+    ("group.max.size", Stricter::Lower),
+    ("group.min.session.timeout.ms", Stricter::Higher),
+    ("group.share.delivery.count.limit", Stricter::Lower),
+    ("group.share.max.share.sessions", Stricter::Lower),
+    ("group.share.max.size", Stricter::Lower),
+    ("group.share.partition.max.record.locks", Stricter::Lower),
+    ("group.share.record.lock.duration.ms", Stricter::Lower),
+    ("group.share.session.timeout.ms", Stricter::Lower),
+    ("group.streams.max.size", Stricter::Lower),
+    ("group.streams.session.timeout.ms", Stricter::Lower),
+    ("max.connection.creation.rate", Stricter::Lower),
+    ("max.connections", Stricter::Lower),
+    ("max.connections.per.ip", Stricter::Lower),
+    ("num.partitions", Stricter::Never),
+    ("offset.metadata.max.bytes", Stricter::Lower),
+    ("offsets.retention.minutes", Stricter::Lower),
+    ("producer.id.expiration.ms", Stricter::Lower),
+    ("sasl.server.max.receive.size", Stricter::Lower),
+    ("socket.request.max.bytes", Stricter::Lower),
+    ("transaction.max.timeout.ms", Stricter::Lower),
+    ("transaction.two.phase.commit.enable", Stricter::Disabled),
+    ("transactional.id.expiration.ms", Stricter::Lower),
+];
+
+impl Stricter {
+    /// Returns the rule for a topic setting, if a client can notice its value.
+    pub(super) fn for_topic(name: &str) -> Option<Self> {
+        TOPIC_SETTINGS.into_iter().find(|(known, _)| *known == name).map(|(_, rule)| rule)
+    }
+
+    /// Returns true if the value `here` is stricter than the value `there`.
+    pub(super) fn holds(self, there: &str, here: &str) -> bool {
+        let numbers = limit(here).zip(limit(there));
+        let is_true = |value: &str| value.trim().eq_ignore_ascii_case("true");
+        match self {
+            Self::Lower => numbers.is_some_and(|(here, there)| here < there),
+            Self::LowerExceptZero => {
+                numbers.is_some_and(|(here, there)| here > 0 && (there == 0 || here < there))
+            }
+            Self::Higher => numbers.is_some_and(|(here, there)| here > there),
+            Self::Enabled => is_true(here) && !is_true(there),
+            Self::Disabled => is_true(there) && !is_true(here),
+            // A feature level, and not this list, enables share groups.
+            Self::FewerProtocols => items(there).difference(&items(here)).any(|it| it != "share"),
+            Self::Other => items(there) != items(here),
+            Self::Never => false,
+        }
+    }
+}
+
+/// Parses a limit for which a negative number means no limit.
+pub(super) fn limit(value: &str) -> Option<i64> {
+    value.trim().parse().ok().map(|limit: i64| if limit < 0 { i64::MAX } else { limit })
+}
+
+fn items(list: &str) -> BTreeSet<String> {
+    list.split(',').map(|item| item.trim().to_ascii_lowercase()).collect()
+}
+
+/// Adds the two timestamp limits to the settings of a source before Kafka 3.6, which has one limit
+/// for both directions. `prefix` is `log.` for a broker's settings, and empty for a topic's.
+pub(super) fn split_timestamp_limit(values: &mut Values, prefix: &str) {
+    if let Some(both) = values.get(&format!("{prefix}message.timestamp.difference.max.ms")).cloned()
+    {
+        for name in [BEFORE_MAX_MS, AFTER_MAX_MS] {
+            values.entry(format!("{prefix}{name}")).or_insert_with(|| both.clone());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::config::{broker, topic};
+
+    use super::*;
+
+    #[test]
+    fn every_compared_setting_exists() {
+        for (name, _) in BROKER_SETTINGS {
+            assert!(broker::find(name).is_some(), "{name}");
+        }
+        for (name, _) in TOPIC_SETTINGS {
+            assert!(topic::find(name).is_some(), "{name}");
+        }
+    }
+
+    #[test]
+    fn strictness_has_one_direction() {
+        for (rule, looser, stricter) in [
+            (Stricter::Lower, "3600000", "900000"),
+            (Stricter::Lower, "-1", "1000"),
+            (Stricter::LowerExceptZero, "0", "1000"),
+            (Stricter::LowerExceptZero, "2000", "1000"),
+            (Stricter::Higher, "1000", "6000"),
+            (Stricter::Enabled, "false", "true"),
+            (Stricter::Disabled, "TRUE", "false"),
+            (Stricter::FewerProtocols, "classic,consumer", "classic"),
+        ] {
+            assert!(rule.holds(looser, stricter), "{looser} {stricter}");
+            assert!(!rule.holds(stricter, looser) && !rule.holds(looser, looser), "{stricter}");
+        }
+        assert!(!Stricter::Lower.holds("-1", &i64::MAX.to_string()));
+        assert!(!Stricter::FewerProtocols.holds("classic,share", "classic"));
+        assert!(Stricter::Other.holds("LogAppendTime", "CreateTime"));
+        assert!(!Stricter::Other.holds("compact,delete", "delete, compact"));
+    }
+
+    #[test]
+    fn single_timestamp_limit_of_an_old_source_applies_in_both_directions() {
+        let mut values = Values::from([("message.timestamp.difference.max.ms".into(), "7".into())]);
+        split_timestamp_limit(&mut values, "");
+        assert_eq!([&values[BEFORE_MAX_MS], &values[AFTER_MAX_MS]], ["7", "7"]);
+    }
+}
