@@ -108,7 +108,7 @@ groups:
           description: The broker has a slow disk or a slow follower.
 
       - alert: OttlaGroupFallsBehind
-        expr: kafka_consumergroup_lag_sum{job=~"ottla.*"} > 10000 and delta(kafka_consumergroup_lag_sum{job=~"ottla.*"}[15m]) > 0
+        expr: kafka_consumergroup_lag_sum{job=~"ottla.*"} > 10000 and delta(kafka_consumergroup_lag_sum{job=~"ottla.*"}[15m]) > 0 and ottla_consumergroup_consumption_rate{job=~"ottla.*"}
         for: 15m
         labels: {severity: warning}
         annotations:

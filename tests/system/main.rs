@@ -14,8 +14,11 @@
 //!   including between nodes
 //! - `kerberos`: GSSAPI on listeners, between nodes and in the tools, against MIT's KDC
 //! - `embedded_services`: the embedded SQL server and schema registry; `workers`: Kafka Connect
+//! - `sql_rights`: the ACLs of SQL's callers
+//! - `safe_defaults`: file modes, default addresses and services, and revoked credentials
 //! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
-//! - `everyday`: `ottla load`, the last records of `ottla tail`, and profiles
+//! - `everyday`: `ottla load`, the last records of `ottla tail`, profiles, and what `topics` and `stop` select
+//! - `access_growth`: the cost of changing one ACL or quota among many
 //! - `security_page`: the commands in `docs/security.md`; `manual`: the other pages, and the files
 //!   in `packaging/`
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
@@ -53,6 +56,7 @@
 //! - `quotas`: client, partition and connection rate limits; `credentials`: users and tokens across
 //!   a cluster
 //! - `background_jobs`: internal failures, as reported by `ottla status`
+//! - `should_run`: missing workers, servers and coordinators in `ottla status`, and lag without a commit
 //! - `client_metrics`: client metrics on the metrics page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and
 //!   logging to a full disk
@@ -65,6 +69,7 @@
 // These tests need Linux: `/proc`, `ptrace`, namespaces and many loopback addresses.
 #![cfg(target_os = "linux")]
 
+mod access_growth;
 mod audit;
 mod avro_bytes;
 mod background_jobs;
@@ -116,14 +121,17 @@ mod queues;
 mod quotas;
 mod restore;
 mod rolling_restart;
+mod safe_defaults;
 mod schema_validation;
 mod schemas;
 mod secured;
 mod security_page;
+mod should_run;
 mod shutdown;
 mod signals;
 mod slow;
 mod sql_queries;
+mod sql_rights;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod stalls;
 mod startup;

@@ -36,7 +36,9 @@ use crate::api::groups::ShareInitializations;
 use crate::api::transactions::{ProducerIds, TransactionPartitions};
 use crate::authorization::Permissions;
 use crate::forward::ControllerChannel;
-use crate::internal_topics::{COORDINATOR_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
+use crate::internal_topics::{
+    COORDINATOR_TOPICS, CreationFailures, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator,
+};
 use crate::log_levels::Logging;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
@@ -171,6 +173,7 @@ impl Broker {
             settings: Arc::new(ArcSwap::from_pointee(parts.settings)),
             image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
             remote_metadata: Arc::default(),
+            failures: Arc::new(CreationFailures::new(parts.replicas.jobs())),
         };
         let persister = Persister::new(PersisterParts {
             node_id: parts.node_id,
@@ -266,6 +269,8 @@ impl Broker {
             self.shares.metadata_changed(image, has_deleted);
         }
         self.image.store(Arc::clone(image));
+        let offsets_replication = self.settings().offsets_replication;
+        self.topics.failures.publish(image, !changes.brokers.is_empty(), offsets_replication);
         if let Some(mirrors) = self.mirror_service()
             && !(changes.topics.is_empty() && changes.configs.is_empty())
         {
@@ -460,6 +465,12 @@ impl Broker {
         self.permissions.denial_count()
     }
 
+    /// Returns a snapshot of the authorizer, or `None` if there is no authorizer.
+    #[must_use]
+    pub fn authorizer(&self) -> Option<ottla_security::acl::Authorizer> {
+        self.permissions.authorizer()
+    }
+
     /// Collects the coordinator state that the metrics need.
     pub async fn snapshots(&self) -> CoordinatorSnapshots {
         CoordinatorSnapshots {
@@ -490,7 +501,7 @@ impl Broker {
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
         metrics::text::wals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;
-        metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas)?;
+        metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas, &self.image())?;
         self.groups.write_metrics(metrics)?;
         metrics::shares::write(metrics, &self.share_groups, &self.dead_letters)?;
         metrics::coordinators::transactions(metrics, &snapshots.transactions)?;

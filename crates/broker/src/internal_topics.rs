@@ -1,5 +1,7 @@
 //! Creates internal topics and auto-created topics.
 
+mod failures;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -15,6 +17,7 @@ use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopic
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
+pub(crate) use self::failures::CreationFailures;
 use crate::activity::{Activity, Changes, RequestedChanges};
 use crate::audit::Trigger;
 use crate::forward::{ControllerChannel, ControllerFuture, Requester};
@@ -45,6 +48,13 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 /// The controller's messages for the topics that break a topic rule, by topic name.
 pub(crate) type RuleViolations = BTreeMap<String, String>;
 
+/// The outcome of a request to create topics.
+pub(crate) struct Creation {
+    /// The topics that the controller has now, whichever request created them.
+    pub existing: Vec<String>,
+    pub violations: RuleViolations,
+}
+
 /// Asks the controller to create topics with the broker's defaults.
 #[derive(Clone)]
 pub(crate) struct TopicCreator {
@@ -57,16 +67,12 @@ pub(crate) struct TopicCreator {
     pub image: Arc<ArcSwap<MetadataImage>>,
     /// Set if tiered storage is enabled.
     pub remote_metadata: Arc<OnceLock<MetadataTopicConfig>>,
+    pub failures: Arc<CreationFailures>,
 }
 
 impl TopicCreator {
-    /// Creates topics. Only violations of the topic rules are returned. After any other error, the
-    /// topic remains absent from the image.
-    pub(crate) async fn create(
-        &self,
-        names: &[String],
-        requester: Requester<'_>,
-    ) -> RuleViolations {
+    /// Creates topics. After an error, the topic remains absent from the image.
+    pub(crate) async fn create(&self, names: &[String], requester: Requester<'_>) -> Creation {
         let topics = {
             let settings = self.settings.load();
             let image = self.image.load();
@@ -82,25 +88,28 @@ impl TopicCreator {
 
     /// Creates a topic with these settings, and the broker's defaults for the rest.
     pub(crate) async fn create_with(&self, name: &str, configs: &[(&str, &str)]) -> RuleViolations {
-        self.create_as(vec![topic(name, -1, -1, configs)], Requester::BROKER).await
+        self.create_as(vec![topic(name, -1, -1, configs)], Requester::BROKER).await.violations
     }
 
-    async fn create_as(
-        &self,
-        topics: Vec<CreatableTopic>,
-        requester: Requester<'_>,
-    ) -> RuleViolations {
+    async fn create_as(&self, topics: Vec<CreatableTopic>, requester: Requester<'_>) -> Creation {
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let body = RequestBody::CreateTopics(Box::new(request));
         let is_for_internal_topics = names.iter().all(|name| is_internal(name));
         let result = if is_for_internal_topics {
-            self.send(body, requester).await
+            let broker_changes = self.failures.broker_changes();
+            let result = self.send(body, requester).await;
+            // A client's own request can also fail because the client lacks a permission.
+            if let (Ok(response), true) = (&result, requester.is_node) {
+                self.failures.record(response, broker_changes);
+            }
+            result
         } else {
             self.send_audited(body, requester).await
         };
         let violations = result.as_ref().map(rule_violations).unwrap_or_default();
+        let existing = result.as_ref().map(existing_topics).unwrap_or_default();
         match result {
             Err(code) => tracing::warn!(?names, ?code, "cannot create topics"),
             Ok(_) if requester.is_node || is_for_internal_topics => {}
@@ -113,7 +122,7 @@ impl TopicCreator {
                 self.activity.record_changes(requester, changes);
             }
         }
-        violations
+        Creation { existing, violations }
     }
 
     /// Sends a CreateTopics request, and records it in the audit log.
@@ -147,6 +156,13 @@ impl TopicCreator {
             self.create(&[name.to_owned()], requester).await;
         }
     }
+}
+
+fn existing_topics(response: &ResponseBody) -> Vec<String> {
+    let ResponseBody::CreateTopics(response) = response else { return Vec::new() };
+    let codes = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
+    let existing = response.topics.iter().filter(|topic| codes.contains(&topic.error_code));
+    existing.map(|topic| topic.name.clone()).collect()
 }
 
 fn rule_violations(response: &ResponseBody) -> RuleViolations {

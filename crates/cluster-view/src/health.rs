@@ -7,8 +7,10 @@
 mod facts;
 mod finding;
 mod gather;
+mod reachability;
 mod rules;
 mod servers;
+mod stored_work;
 mod views;
 
 use ottla_client::{Admin, Error};
@@ -21,7 +23,7 @@ use crate::services::{ServiceKind, Services};
 
 /// Sources of facts other than the brokers.
 pub struct Sources<'a> {
-    /// Consumer settings for reading the SQL server's processing log and Connect's status topics.
+    /// Consumer settings for reading the topics of SQL and Kafka Connect.
     pub client: &'a Properties,
     pub services: &'a Services,
     /// Services that use a default address and are not required to be running.

@@ -122,7 +122,10 @@ pub(crate) async fn query_brokers<A: Addition>(
     brokers.into_iter().zip(results).collect()
 }
 
-async fn query_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, ReportError> {
+pub(crate) async fn query_broker<A: Addition>(
+    admin: &Admin,
+    broker: i32,
+) -> Result<A, ReportError> {
     let request = DescribeClusterRequest {
         include_cluster_authorized_operations: true,
         unknown_tagged_fields: vec![A::question()],

@@ -428,6 +428,14 @@ impl GroupCoordinator {
         self.offsets.iter()
     }
 
+    /// Returns each group's ID with each topic that its members subscribe to, except for share
+    /// groups.
+    pub fn subscriptions(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.groups().flat_map(|group| {
+            group.subscribed_topics().into_iter().map(move |topic| (group.id(), topic))
+        })
+    }
+
     pub(crate) fn config(&self) -> &Config {
         &self.config
     }

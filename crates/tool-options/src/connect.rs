@@ -73,6 +73,7 @@ pub fn set_bootstrap_servers(
 pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<Admin, EarlyExit> {
     let cluster = cluster(bootstrap_servers, properties)?;
     local_broker::wait_until_listening(cluster.config().bootstrap())?;
+    crate::advertised::warn_if_unreachable(&cluster);
     Ok(Admin::new(cluster))
 }
 

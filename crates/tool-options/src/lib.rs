@@ -8,12 +8,14 @@
 //! - [`connect`]: creating a client from the command line
 //! - [`profile`]: named clusters
 //! - [`local_broker`]: failing fast when no node is running on this machine
+//! - [`advertised`]: the warning about brokers that advertise unreachable addresses
 //! - [`output`], [`progress`], [`failure`]: printing, logging and errors
 //! - `reason`: error messages without Java's boilerplate
 //! - [`binary_output`]: printing bytes that may not be text
 //! - [`log_targets`]: former names of log targets
 //! - [`java_options`]: `KAFKA_OPTS` and similar variables
 //! - [`message_json`]: Kafka messages as JSON, in Jackson's format
+pub mod advertised;
 pub mod binary_output;
 pub mod connect;
 pub mod failure;

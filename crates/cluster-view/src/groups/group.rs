@@ -38,6 +38,9 @@ pub struct Group {
     /// Empty if no assignor is selected.
     pub assignor: String,
     pub members: Vec<Member>,
+    /// The config topics that a group of Connect workers uses. Apache Kafka's workers, and workers
+    /// in a rebalance, name none.
+    pub config_topics: Vec<String>,
     /// All partitions of the topics in which the group has an offset or an assignment, sorted. A
     /// share group has only the partitions with an offset or a member.
     pub positions: Vec<Position>,
@@ -140,6 +143,7 @@ impl Group {
             coordinator: -1,
             assignor: String::new(),
             members: Vec::new(),
+            config_topics: Vec::new(),
             positions: Vec::new(),
             history: None,
             authorized_operations: AuthorizedOperations(None),

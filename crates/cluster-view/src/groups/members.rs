@@ -16,6 +16,7 @@ use ottla_client_core::members::assignment;
 use super::coordinator::Batch;
 use super::group::{Group, GroupKind, History, Member, Position};
 use crate::authorized_operations::AuthorizedOperations;
+use crate::services::connect::{CONNECT_PROTOCOL, config_topic};
 
 /// The first version of DescribeGroups with authorized operations.
 const AUTHORIZED_OPERATIONS_MIN_VERSION: i16 = 3;
@@ -54,6 +55,10 @@ pub(super) async fn describe_classic_groups(batch: &mut Batch<'_>) -> Result<(),
             response.protocol_data,
             response.authorized_operations,
         );
+        if response.protocol_type == CONNECT_PROTOCOL {
+            let metadata = response.members.iter().map(|member| &member.member_metadata[..]);
+            group.config_topics = metadata.filter_map(config_topic::name_in_metadata).collect();
+        }
         let is_consumer_protocol = response.protocol_type == "consumer";
         group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,

@@ -50,6 +50,8 @@ pub struct Facts {
     /// Single-replica diskless topics.
     pub(super) diskless: HashSet<String>,
     pub groups: Vec<Group>,
+    /// Whether every broker has listed its groups.
+    pub(super) has_all_coordinators_answered: bool,
     /// Upcoming retention deletions in partitions where a group has lag.
     pub(super) deletions: HashMap<TopicPartition, Deletion>,
     /// Open transactions whose producers have been idle for a while.
@@ -59,6 +61,7 @@ pub struct Facts {
     pub group_connectors: BTreeMap<String, Vec<Connector>>,
     pub queries: Vec<Query>,
     pub(super) push_queries: Vec<Query>,
+    pub(super) idle_work: Vec<IdleWork>,
     /// Records that queries skipped recently, by query ID.
     pub(super) skipped_records: BTreeMap<String, SkippedRecords>,
     /// The partitions of cluster mirrors, ordered by mirror.
@@ -94,8 +97,28 @@ pub struct NodeFacts {
     pub is_fenced: bool,
     /// The reason why an unfenced broker did not respond.
     pub request_error: Option<String>,
+    /// Whether the broker is known to be running although it did not respond.
+    pub(super) is_unreachable: bool,
     pub directories: PerItem<String, LogDirDescription>,
     pub report: Option<NodeReport>,
+}
+
+/// Connectors or queries that should be running, and are not.
+#[derive(Debug)]
+pub(super) struct IdleWork {
+    pub(super) kind: WorkKind,
+    /// The topic that stores them.
+    pub(super) topic: String,
+    /// The connectors, or the views, streams and tables that the queries write.
+    pub(super) names: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WorkKind {
+    Connectors,
+    /// The connectors of a dedicated MirrorMaker process.
+    MirrorMaker,
+    Queries,
 }
 
 /// Records that retention will delete.

@@ -16,7 +16,7 @@ use ottla_mirror_client::MirrorClient;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::facts::{Deletion, Facts, Gap, NodeFacts};
-use super::{Sources, servers, views};
+use super::{Sources, reachability, servers, stored_work, views};
 use crate::format::pluralize;
 use crate::groups::{self, Group};
 use crate::moves::status;
@@ -83,6 +83,7 @@ async fn facts_from(admin: &Admin, image: Arc<MetadataImage>, sources: &Sources<
     facts.min_in_sync = replication_facts.min_in_sync;
     facts.diskless = replication_facts.diskless;
     facts.groups = group_facts.groups;
+    facts.has_all_coordinators_answered = group_facts.has_all_coordinators_answered;
     facts.deletions = group_facts.deletions;
     facts.connectors = service_facts.connectors;
     facts.queries = service_facts.queries;
@@ -96,12 +97,14 @@ async fn facts_from(admin: &Admin, image: Arc<MetadataImage>, sources: &Sources<
         open.map_or_else(|error| (Vec::new(), Some(error)), |open| (open.transactions, open.gap));
     facts.transactions = quiet;
     facts.gaps.extend(gap.map(|error| Gap::from_error("open transactions", &error)));
+    reachability::add(admin, &mut facts).await;
     if let Some(Ok(quorum)) = &facts.quorum {
         for voter in &quorum.voters {
             facts.nodes.entry(voter.id).or_default();
         }
     }
     servers::add_worker_groups(admin, sources, &mut facts, has_workers).await;
+    stored_work::add(admin, sources.client, &mut facts).await;
     facts.gaps.dedup();
     facts
 }
@@ -294,6 +297,7 @@ async fn add_groups(admin: &Admin, facts: &mut Facts) {
         Gap::from_error(format_args!("groups of broker {broker}"), error)
     };
     facts.gaps.extend(found.failed_brokers.iter().map(broker_gap));
+    facts.has_all_coordinators_answered = found.failed_brokers.is_empty();
     let mut errors = found.groups.iter().filter_map(|group| group.error.clone());
     if let Some(first) = errors.next() {
         facts.gaps.push(Gap::from_error(pluralize(errors.count() + 1, "group"), &first.into()));

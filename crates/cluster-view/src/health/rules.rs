@@ -4,6 +4,7 @@
 mod balancer;
 mod clients;
 mod groups;
+mod idle_work;
 mod jobs;
 mod mirrors;
 mod nodes;
@@ -27,14 +28,16 @@ pub(super) const SETTING_RULE: &str = "ineffective-setting";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 33] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 35] = [
     nodes::other_clusters,
     nodes::stale_views,
+    nodes::unreachable_brokers,
     nodes::controllers,
     nodes::offline_directories,
     nodes::disks,
     partitions::without_leader,
     partitions::under_min_isr,
+    idle_work::not_running,
     servers::failed_connectors,
     servers::failed_queries,
     servers::waiting_queries,

@@ -65,7 +65,7 @@ pub(super) async fn add_worker_groups(
 ) {
     let mut reads = Vec::new();
     for group in &facts.groups {
-        if group.protocol != "connect" || !group.is_active() {
+        if group.protocol != connect::CONNECT_PROTOCOL || !group.is_active() {
             continue;
         }
         let id = &group.id;

@@ -1,5 +1,6 @@
 //! Manages connectors and their tasks through the Kafka Connect REST API.
 
+pub(crate) mod config_topic;
 pub mod configuration;
 pub mod secrets;
 pub(crate) mod status_topic;
@@ -13,6 +14,9 @@ use serde_json::Value;
 
 pub use self::trace::{FailedRecords, Failure};
 use super::{Service, ServiceError, elements, text};
+
+/// The protocol type of a group of workers.
+pub(crate) const CONNECT_PROTOCOL: &str = "connect";
 
 /// Kafka Connect's state names.
 pub const RUNNING: &str = "RUNNING";

@@ -1,5 +1,6 @@
 //! Manages queries, streams and tables through the ksqlDB REST API.
 
+pub(crate) mod command_topic;
 mod processing_log;
 mod views;
 

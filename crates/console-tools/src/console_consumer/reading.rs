@@ -24,6 +24,7 @@ pub(super) async fn read_records(config: ConsumerConfig, args: Args) -> Result<u
     let mut interrupt = Interrupt::new()?;
     let commits = config.auto_commit.is_some();
     let mut consumer = Consumer::new(config).map_err(convert_error)?;
+    ottla_tool_options::advertised::warn_if_unreachable(consumer.cluster());
     subscribe(&mut consumer, &args.source).await?;
     let mut printer = Printer::new(args.print_options, LOGGER, "skipping");
     let end = run(&mut printer, &mut consumer, &mut interrupt, commits).await;

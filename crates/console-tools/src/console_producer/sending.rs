@@ -49,6 +49,7 @@ pub(super) async fn send_lines(
     let producer = Producer::new(config).map_err(|error| {
         EarlyExit::error(format!("org.apache.kafka.common.KafkaException: {error}"))
     })?;
+    ottla_tool_options::advertised::warn_if_unreachable(producer.cluster());
     let schemas = match schemas {
         Some((format, properties)) => {
             let fields = SchemaFields::new(format, &properties).await;

@@ -13,6 +13,8 @@ pub struct GroupsSnapshot {
     /// Events since the shard was loaded.
     pub counters: GroupCounters,
     pub offsets: Vec<OffsetSnapshot>,
+    /// Each group's ID with each topic that its members subscribe to.
+    pub subscriptions: Vec<(String, String)>,
 }
 
 /// A committed offset.
@@ -35,22 +37,25 @@ impl GroupsSnapshot {
             offset: committed.offset,
             rate_millis: committed.rate_millis(now_ms),
         });
+        let subscriptions =
+            machine.subscriptions().map(|(group, topic)| (group.to_owned(), topic.to_owned()));
         Self {
             groups: machine.groups_by_state(),
             counters: machine.counters(),
             offsets: offsets.collect(),
+            subscriptions: subscriptions.collect(),
         }
     }
 }
 
 /// Returns the lag between a committed offset and the high watermark, or `None` if this broker has
-/// no replica of the partition.
+/// no replica of the partition. Without a committed offset, all records are unread.
 pub fn consumer_lag(
     partitions: &ReplicaManager,
     topic: &str,
     index: i32,
-    offset: i64,
+    committed: Option<i64>,
 ) -> Option<i64> {
-    let end = partitions.get(topic, index)?.log_offsets().ok()?.high_watermark;
-    Some(end.saturating_sub(offset).max(0))
+    let log = partitions.get(topic, index)?.log_offsets().ok()?;
+    Some(log.high_watermark.saturating_sub(committed.unwrap_or(log.log_start)).max(0))
 }

@@ -24,6 +24,11 @@ impl ClassicGroup {
         Some(Arc::new(topics))
     }
 
+    /// Returns the topics that members are known to subscribe to.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
+        self.subscribed.iter().flat_map(|topics| topics.iter()).map(String::as_str).collect()
+    }
+
     /// Returns true if members use the offsets of `topic`. A group of consumers with unknown
     /// subscriptions is assumed to use every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {

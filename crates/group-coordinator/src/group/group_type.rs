@@ -1,5 +1,7 @@
 //! The group types and the operations they have in common.
 
+use std::collections::BTreeSet;
+
 use ottla_state_machine::{Answer, Millis};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
@@ -154,6 +156,16 @@ impl Group {
             Self::Consumer(group) => group.check_membership().and_then(|()| group.check_owners()),
             Self::Share(group) => group.check_membership(),
             Self::Streams(group) => group.check_membership().and_then(|()| group.check_owners()),
+        }
+    }
+
+    /// Returns the topics whose offsets members are known to use.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
+        match self {
+            Self::Classic(group) => group.subscribed_topics(),
+            Self::Consumer(group) => group.subscribed_topics(),
+            Self::Share(_) => BTreeSet::new(),
+            Self::Streams(group) => group.subscribed_topics(),
         }
     }
 

@@ -1,10 +1,11 @@
 //! `--describe`: shows each group's offsets and lag, members, or state.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::Write as _;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
+use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, Options};
 
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};
@@ -54,7 +55,11 @@ pub(super) async fn describe(
         for group in &groups {
             if report_state(group, 1)? {
                 let totals = group.explanation.as_ref().filter(|_| options.has("rates"));
-                let totals = totals.map(explanation::totals);
+                let mut totals = totals.map(explanation::totals);
+                if let Some((lag, _)) = totals.as_mut().filter(|_| includes_uncommitted()) {
+                    let rows = offset_rows(admin, group).await?;
+                    *lag = rows.iter().filter_map(OffsetRow::lag).sum::<i64>().to_string();
+                }
                 let row = StateRow { totals, ..state_row(group) };
                 print(&tables::state(&group.group_id, &row, verbose))?;
             }
@@ -77,6 +82,11 @@ pub(super) async fn describe(
         }
     }
     Ok(())
+}
+
+/// Returns whether lag includes the partitions without a committed offset, which Apache's tool omits.
+fn includes_uncommitted() -> bool {
+    Mode::current() != Mode::Apache
 }
 
 fn print(table: &str) -> Result<(), EarlyExit> {
@@ -152,11 +162,27 @@ async fn offset_rows(
         keys.extend(assigned.into_iter().map(|key| (key, Some(who.clone()))));
     }
     let assigned: HashSet<&TopicPartition> = keys.iter().map(|(key, _)| key).collect();
-    let mut unassigned: Vec<TopicPartition> =
-        committed.keys().filter(|key| !assigned.contains(key)).cloned().collect();
-    unassigned.sort();
+    let topics = assigned.iter().copied().chain(committed.keys()).map(|key| &*key.topic);
+    let has_leader = partitions_with_leader_flag(admin, topics).await?;
+    let uncommitted = has_leader.keys().filter(|_| includes_uncommitted());
+    let unassigned: BTreeSet<TopicPartition> = committed
+        .keys()
+        .chain(uncommitted)
+        .filter(|key| !assigned.contains(key))
+        .cloned()
+        .collect();
     keys.extend(unassigned.into_iter().map(|key| (key, None)));
-    let ends = log_end_offsets(admin, keys.iter().map(|(key, _)| key)).await?;
+
+    let mut led: Vec<TopicPartition> = keys.iter().map(|(key, _)| key.clone()).collect();
+    led.retain(|key| has_leader.get(key) != Some(&false));
+    let mut starts = HashMap::new();
+    if includes_uncommitted() {
+        let unread: Vec<_> =
+            led.iter().filter(|key| !committed.contains_key(*key)).cloned().collect();
+        // The start offsets come first, so that none is beyond its end offset.
+        starts = partitions::offsets(admin, &unread, OffsetSpec::Earliest).await?;
+    }
+    let ends = partitions::offsets(admin, &led, OffsetSpec::Latest).await?;
     let details = group.explanation.as_ref().map(explanation::offsets).unwrap_or_default();
     let row = |(key, member): (TopicPartition, _)| {
         let known = details.get(&key);
@@ -164,6 +190,7 @@ async fn offset_rows(
         OffsetRow {
             leader_epoch: offset.and_then(|offset| offset.leader_epoch),
             offset: offset.map(|offset| offset.offset),
+            start: starts.get(&key).copied(),
             end: ends.get(&key).copied(),
             member,
             rate: known.map(|known| explanation::rate(known.rate_millis)),
@@ -174,18 +201,17 @@ async fn offset_rows(
     Ok(keys.into_iter().map(row).collect())
 }
 
-/// Returns log end offsets, omitting partitions without a leader.
-async fn log_end_offsets(
+/// Returns all partitions of the topics, each with whether it has a leader.
+async fn partitions_with_leader_flag(
     admin: &Admin,
-    keys: impl Iterator<Item = &TopicPartition> + Clone,
-) -> Result<HashMap<TopicPartition, i64>, GroupCommandError> {
-    let topics = keys.clone().map(|key| &*key.topic);
-    let described = partitions::describe(admin, topics, GroupCommandError::wrapped).await?;
-    let mut leaderless = HashSet::new();
-    for (topic, partitions) in described {
-        let without = partitions.into_iter().filter(|partition| partition.leader.is_none());
-        leaderless.extend(without.map(|lost| TopicPartition::new(topic.as_str(), lost.partition)));
+    topics: impl Iterator<Item = &str>,
+) -> Result<HashMap<TopicPartition, bool>, GroupCommandError> {
+    let mut has_leader = HashMap::new();
+    for (topic, known) in partitions::describe(admin, topics, GroupCommandError::wrapped).await? {
+        for partition in known {
+            let key = TopicPartition::new(topic.as_str(), partition.partition);
+            has_leader.insert(key, partition.leader.is_some());
+        }
     }
-    let led: Vec<TopicPartition> = keys.filter(|key| !leaderless.contains(key)).cloned().collect();
-    partitions::offsets(admin, &led, OffsetSpec::Latest).await
+    Ok(has_leader)
 }

@@ -13,6 +13,8 @@ pub(super) struct OffsetRow {
     pub partition: Option<TopicPartition>,
     pub leader_epoch: Option<i32>,
     pub offset: Option<i64>,
+    /// The log start offset, if the lag of a partition without a committed offset is shown.
+    pub start: Option<i64>,
     pub end: Option<i64>,
     pub member: Option<(String, String, String)>,
     /// The rate and expiry are Ottla extensions to the Kafka protocol.
@@ -29,8 +31,8 @@ pub(super) struct Columns {
 }
 
 impl OffsetRow {
-    fn lag(&self) -> Option<i64> {
-        Some(self.end? - self.offset?)
+    pub(super) fn lag(&self) -> Option<i64> {
+        Some(self.end? - self.offset.or(self.start)?)
     }
 }
 

@@ -52,7 +52,7 @@ impl Explanations {
         for topic in &mut explanation.topics {
             for offset in &mut topic.offsets {
                 let partition = offset.partition;
-                let committed = offset.offset;
+                let committed = Some(offset.offset);
                 let lag = consumer_lag(&broker.replicas, &topic.name, partition, committed);
                 offset.lag = lag.unwrap_or(offset.lag);
             }

@@ -6,6 +6,9 @@ use super::{JOB_RULE, NAMES_MAX, mirrors, stalls};
 use crate::format::{count, duration, pluralize};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
+/// The job whose failure already blocks clients.
+const COORDINATOR_JOB: &str = "coordinator-creation";
+
 pub(super) fn failing(facts: &Facts) -> Vec<Finding> {
     let stalls = stalls::by_broker(facts);
     let others = facts.failing_jobs.values().filter(|job| job.name != stalls::JOB);
@@ -22,7 +25,7 @@ fn finding(facts: &Facts, job: &JobFailure) -> Finding {
         (Subject::Quorum, format!(" on controller {}", job.node_id))
     };
     Finding {
-        urgency: Urgency::Soon,
+        urgency: if job.name == COORDINATOR_JOB { Urgency::Now } else { Urgency::Soon },
         rule: JOB_RULE,
         subject,
         summary: format!(

@@ -104,12 +104,40 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
     }]
 }
 
+/// Returns true if a running broker does not answer, and no stall explains that.
+fn has_wrong_address(facts: &Facts, id: i32, node: &NodeFacts) -> bool {
+    node.is_unreachable && !stalls::by_broker(facts).contains_key(&id)
+}
+
+pub(super) fn unreachable_brokers(facts: &Facts) -> Vec<Finding> {
+    let finding = |(id, node): (&i32, &NodeFacts)| Finding {
+        urgency: Urgency::Now,
+        rule: "advertised-address",
+        subject: Subject::Broker(*id),
+        summary: format!(
+            "is running, but does not answer at its advertised address {}",
+            node.address.as_deref().unwrap_or_default()
+        ),
+        cause: node.request_error.clone().unwrap_or_default(),
+        impact: "clients on this host cannot use its partitions or coordinators".to_owned(),
+        next_step: "set its advertised.listeners to an address that clients can reach; if the \
+                    address is right, check the firewall and the broker's log"
+            .to_owned(),
+        record: None,
+    };
+    let nodes = facts.nodes.iter();
+    nodes.filter(|(id, node)| has_wrong_address(facts, **id, node)).map(finding).collect()
+}
+
 pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
     let spans_hosts =
         facts.nodes.values().any(|node| node.address.is_some() && !advertises_loopback(node));
     let stalled = stalls::by_broker(facts);
     let mut findings = Vec::new();
     for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
+        if has_wrong_address(facts, *id, node) {
+            continue;
+        }
         let is_running = facts.stale_views.iter().any(|view| view.broker == *id);
         let hosted =
             facts.partitions().filter(|(_, partition)| partition.replicas.contains(id)).count();
@@ -138,6 +166,10 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
                 }
                 _ if spans_hosts && !node.is_fenced && advertises_loopback(node) => {
                     "set its advertised.listeners to an address that other hosts can reach"
+                        .to_owned()
+                }
+                _ if !node.is_fenced => {
+                    "start it; if it is running, check its advertised.listeners and its log"
                         .to_owned()
                 }
                 0 => format!(
@@ -335,8 +367,7 @@ mod tests {
 
     #[test]
     fn broker_that_advertises_localhost_to_other_hosts_is_told_to_change_its_address() {
-        for (other, advice) in [("host-1:9092", "advertised.listeners"), ("[::1]:9092", "start it")]
-        {
+        for (other, advice) in [("host-1:9092", "set its advertised"), ("[::1]:9092", "start it")] {
             let mut facts = cluster(2);
             node(&mut facts, 1).address = Some(other.to_owned());
             node(&mut facts, 2).address = Some("localhost:9093".to_owned());

@@ -2,19 +2,15 @@
 //! MirrorMaker's tasks, because its workers have no REST API.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::cluster::TopicMetadata;
-use ottla_client::{Admin, Error, TopicPartition};
+use ottla_client::{Admin, Error};
 use serde_json::Value;
 
 use super::{Connector, Status, Task};
 use crate::Properties;
-use crate::records::RecordReader;
-use crate::topics::offsets;
-
-const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+use crate::services::state_topic;
 
 /// Returns the connectors in a status topic, with only their names and statuses.
 pub(crate) async fn read(
@@ -22,25 +18,13 @@ pub(crate) async fn read(
     client: &Properties,
     topic: &TopicMetadata,
 ) -> Result<Vec<Connector>, Error> {
-    let partitions: Vec<_> = topic
-        .partitions
-        .iter()
-        .map(|known| TopicPartition::new(&*topic.name, known.partition))
-        .collect();
-    let ranges = offsets(admin, &partitions).await?;
-    let mut reader = RecordReader::from_properties(client)?;
-    let consumer = reader.consumer();
-    consumer.assign(&partitions).await?;
     let mut latest = BTreeMap::new();
-    for (partition, range) in ranges {
-        while consumer.position(&partition).await? < range.end {
-            for record in consumer.poll(POLL_TIMEOUT).await? {
-                // A copy does not keep the whole fetch response in memory.
-                let value = record.value.as_deref().map(Bytes::copy_from_slice);
-                latest.insert(record.key_str().unwrap_or_default().to_owned(), value);
-            }
-        }
-    }
+    state_topic::read(admin, client, topic, &mut |record| {
+        // A copy does not keep the whole fetch response in memory.
+        let value = record.value.as_deref().map(Bytes::copy_from_slice);
+        latest.insert(record.key_str().unwrap_or_default().to_owned(), value);
+    })
+    .await?;
     Ok(connectors(&latest))
 }
 

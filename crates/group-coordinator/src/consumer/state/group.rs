@@ -103,6 +103,12 @@ impl ConsumerGroup {
             .is_some_and(|owner| **owner != *member_id)
     }
 
+    /// Returns the topics that members subscribe to.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
+        let matched = self.details.resolved.values().flat_map(|resolved| &resolved.topics);
+        self.details.topics.keys().chain(matched).map(String::as_str).collect()
+    }
+
     /// Returns true if a member subscribes to the topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.details.topics.contains_key(topic)

@@ -111,6 +111,13 @@ impl StreamsGroup {
         }
     }
 
+    /// Returns the topics whose offsets members use.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
+        let mut topics = self.details.topology.as_ref().map(|it| it.topics()).unwrap_or_default();
+        topics.retain(|topic| self.is_subscribed_to(topic));
+        topics
+    }
+
     /// Returns true if members use the offsets for `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let topology = self.details.topology.as_ref().filter(|_| !self.is_empty());
