@@ -152,11 +152,12 @@ fn unauthenticated_use_of_server_credentials_is_logged() {
 }
 
 #[test]
-fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
+fn super_user_of_sql_may_do_only_what_the_servers_login_may() {
     if server::program("curl", "curl").is_none() {
         return;
     }
     let mut setup = secured();
+    setup.change("super.users", "User:admin;User:alice");
     let users = setup.directory().join("users");
     let logins = setup.directory().join("logins");
     fs::write(&users, "alice=secret\n").expect("the write succeeds");

@@ -60,6 +60,7 @@ pub(crate) mod code {
 /// The server's errors have only ksqlDB's wording. The first phrase that occurs in the first line
 /// of a message selects the code.
 const PHRASES: &[(&str, &str)] = &[
+    ("Authorization denied", code::INSUFFICIENT_PRIVILEGE),
     ("is not supported", code::FEATURE_NOT_SUPPORTED),
     ("invalid input syntax for type DATE", code::INVALID_DATETIME_FORMAT),
     ("invalid input syntax for type TIME", code::INVALID_DATETIME_FORMAT),

@@ -8,6 +8,8 @@ use std::time::Duration;
 use ottla_client::ClientConfig;
 use ottla_client::config::keys as of_clients;
 use ottla_http_server::{HttpConfig, confluent, tls_settings};
+use ottla_security::NotAPrincipal;
+use ottla_security::acl::Authorizer;
 use ottla_settings::{Notice, WithoutSecrets};
 use ottla_sql::engine::TopicFilter;
 use ottla_streams::{KEY_PREFIXES, StreamsConfig};
@@ -16,6 +18,7 @@ use ottla_tls::ClientTls;
 use crate::error::StartError;
 use crate::keys;
 use crate::overrides::OverridePolicy;
+use crate::rights::NodeAuthorizer;
 
 /// A server's settings.
 #[derive(Clone)]
@@ -37,6 +40,8 @@ pub struct SqlConfig {
     /// `ksql.queries.file`: statements to run in headless mode. In this mode, requests cannot make
     /// changes.
     pub queries_file: Option<PathBuf>,
+    /// The authorizer of the node that the server is embedded in, if any.
+    pub node_authorizer: Option<NodeAuthorizer>,
     /// Timeout for creating and reading the command topic.
     pub start_timeout: Duration,
     /// All settings, including query settings, with the `ksql.streams.` prefix removed.
@@ -131,6 +136,7 @@ impl SqlConfig {
             connect_url: "http://localhost:8083".to_owned(),
             connect_tls: None,
             queries_file: None,
+            node_authorizer: None,
             start_timeout: Duration::from_mins(1),
             settings,
         }
@@ -182,6 +188,16 @@ impl SqlConfig {
             .map(|(key, value)| (strip_streams_prefix(key).to_owned(), value.trim().to_owned()));
         config.settings.extend(settings);
         OverridePolicy::from_settings(&config.settings).map_err(|error| config_error(&error))?;
+        config.authorizer().map_err(|error| {
+            config_error(&format_args!("invalid value for {}: {error}", keys::SUPER_USERS))
+        })?;
+        if config.runs_as_server() && config.http.login.is_some() {
+            warnings.push(format!(
+                "{}=server gives every user the server's own rights; hint: remove it to apply each \
+                 user's ACLs",
+                keys::RUN_AS
+            ));
+        }
         for read in [TopicFilter::read_only, TopicFilter::hidden] {
             read(&config.settings).map_err(|error| config_error(&error.message))?;
         }
@@ -249,6 +265,18 @@ impl SqlConfig {
     #[must_use]
     pub fn postgres_connections_max(&self) -> usize {
         keys::number(&self.settings, keys::POSTGRES_CONNECTIONS_MAX).unwrap_or(0)
+    }
+
+    /// Returns true if the operator has given all callers the server's own rights.
+    #[must_use]
+    pub fn runs_as_server(&self) -> bool {
+        self.setting(keys::RUN_AS).eq_ignore_ascii_case("server")
+    }
+
+    /// Returns a standalone server's authorizer, without any ACLs.
+    pub(crate) fn authorizer(&self) -> Result<Authorizer, NotAPrincipal> {
+        let allows_without_acl = self.setting(keys::ALLOW_EVERYONE).eq_ignore_ascii_case("true");
+        Authorizer::new(self.setting(keys::SUPER_USERS), allows_without_acl)
     }
 
     /// Returns a setting's value, or an empty string if it is not set.
@@ -346,6 +374,8 @@ mod tests {
             "ksql.authentication.plugin.class=com.acme.Login",
             "ksql.security.extension.class=com.acme.Guard",
             "ksql.hidden.topics=(",
+            "super.users=alice",
+            "ottla.sql.run.as=nobody",
             "ksql.query.pull.max.qps=10",
             "ksql.max.push.queries=many",
         ] {

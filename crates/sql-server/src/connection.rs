@@ -23,6 +23,7 @@ use crate::error::{ApiError, BAD_REQUEST};
 use crate::http::App;
 pub use crate::http::inserts::json_value;
 pub use crate::json::datum as datum_json;
+use crate::rights::{Rights, Scope};
 use crate::select::{self, ResultItem, RowStream};
 use crate::server::{Metastore, Server};
 pub use crate::statements::insert::InsertOutcome;
@@ -48,38 +49,30 @@ impl SqlService {
     /// Fails if the server cannot read its stored statements.
     pub async fn connect(&self, login: &Login) -> Result<Connection, ApiError> {
         let server = Arc::clone(Box::pin(self.0.server()).await?);
-        let session = Session {
-            caller: login.caller.clone(),
-            authorization: login.authorization.clone(),
-            keeps_intervals: true,
-            ..Session::default()
-        };
+        let session = Session { keeps_intervals: true, ..Session::for_login(login.clone()) };
         Ok(Connection { server, session })
     }
 }
 
-/// The streams, tables, views and functions at one point in time.
+/// The streams, tables, views and functions that a caller may see at one point in time.
 #[derive(Clone)]
-pub struct Snapshot(Arc<Metastore>);
+pub struct Snapshot {
+    visible: Arc<Metastore>,
+    /// The server's state, of which `visible` is a part.
+    origin: Arc<Metastore>,
+}
 
 impl Snapshot {
     /// Returns the engine, which has the catalog.
     #[must_use]
     pub fn engine(&self) -> &Engine {
-        &self.0.engine
+        &self.visible.engine
     }
 
     /// Returns the statement that created a stream, a table or a materialized view.
     #[must_use]
     pub fn statement(&self, name: &str) -> Option<&str> {
-        self.0.statements.get(name).map(String::as_str)
-    }
-}
-
-/// Two snapshots are equal if no statement was applied between them.
-impl PartialEq for Snapshot {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        self.visible.statements.get(name).map(String::as_str)
     }
 }
 
@@ -101,10 +94,32 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Returns the current streams, tables and views.
+    /// Returns the streams, tables and views that the caller may see.
+    ///
+    /// # Errors
+    /// Fails if the ACLs cannot be read.
+    pub async fn snapshot(&self) -> Result<Snapshot, ApiError> {
+        let origin = self.server.metastore();
+        let Some(rights) = Rights::of(&self.server, &self.session)? else {
+            return Ok(Snapshot { visible: Arc::clone(&origin), origin });
+        };
+        let topics = Box::pin(Scope::topics_for_listing(&self.server, &origin.engine)).await;
+        let scope = Scope::new(&rights, &origin.engine).with_topics(topics.as_ref());
+        Ok(Snapshot { visible: Arc::new(scope.visible_part(&origin)), origin })
+    }
+
+    /// Returns true if no statement has been applied since the snapshot was taken.
     #[must_use]
-    pub fn snapshot(&self) -> Snapshot {
-        Snapshot(self.server.metastore())
+    pub fn is_current(&self, snapshot: &Snapshot) -> bool {
+        Arc::ptr_eq(&snapshot.origin, &self.server.metastore())
+    }
+
+    /// Rejects a stream or table that the caller may not write, before any rows are converted for it.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the right, or if the ACLs cannot be read.
+    pub fn authorize_insert(&self, target: &str) -> Result<(), ApiError> {
+        insert::authorize(&self.server, &self.session, &self.server.metastore(), target)
     }
 
     /// Replaces each `${name}`. The text of a session without variables stays the same, because
@@ -128,7 +143,10 @@ impl Connection {
         if !self.session.allows_standard(&self.server) {
             return Ok(Vec::new());
         }
-        Ok(Box::pin(select::visible_topics(&self.server)).await?.into_keys().collect())
+        Ok(Box::pin(select::visible_topics(&self.server, &self.session))
+            .await?
+            .into_keys()
+            .collect())
     }
 
     /// Infers the columns of the topic that a name refers to, unless the name is declared.

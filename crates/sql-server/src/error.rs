@@ -25,7 +25,7 @@ pub(crate) const QUERY_ENDPOINT: u32 = 40002;
 pub const TOO_MANY_QUERIES: u32 = 40003;
 pub(crate) const UNAUTHORIZED: u32 = 40100;
 pub(crate) const FORBIDDEN: u32 = 40300;
-/// The server is not authorized to access a topic.
+/// The caller or the server lacks an ACL.
 pub const FORBIDDEN_TOPIC: u32 = 40301;
 pub(crate) const NOT_FOUND: u32 = 40400;
 pub(crate) const ASSERTION_FAILED: u32 = 41700;
@@ -34,6 +34,8 @@ pub(crate) const SERVER_ERROR: u32 = 50000;
 pub(crate) const NOT_AUDITED: u32 = 50300;
 /// A command timed out.
 pub(crate) const COMMAND_TIMEOUT: u32 = 50301;
+/// The ACLs that apply to callers cannot be read.
+pub(crate) const ACLS_UNAVAILABLE: u32 = 50304;
 
 /// Precedes the numbers of the rows that a failed `INSERT` has written.
 pub(crate) const PARTLY_WRITTEN: &str = "only these were written";
@@ -47,6 +49,18 @@ impl ApiError {
     pub(crate) fn for_statement(message: impl Into<String>, statement: &str) -> Self {
         let statement = Some((format!("{statement};"), Vec::new()));
         Self { code: BAD_STATEMENT, message: message.into(), statement }
+    }
+
+    /// Names the statement that has caused an error, unless the error names one or is the server's.
+    pub(crate) fn in_statement(self, statement: &str) -> Self {
+        match self.code {
+            _ if self.statement.is_some() => self,
+            BAD_REQUEST => Self::for_statement(self.message, statement),
+            FORBIDDEN_TOPIC => {
+                Self { code: FORBIDDEN_TOPIC, ..Self::for_statement(self.message, statement) }
+            }
+            _ => self,
+        }
     }
 
     /// Returns the HTTP status.

@@ -17,6 +17,10 @@ const METRICS: &str = "it configures Java metrics";
 pub const POSTGRES_LISTENER: &str = "ottla.sql.postgres.listener";
 /// The maximum number of connections to that listener.
 pub const POSTGRES_CONNECTIONS_MAX: &str = "ottla.sql.postgres.max.connections";
+/// Whose rights apply to statements: `caller` or `server`.
+pub const RUN_AS: &str = "ottla.sql.run.as";
+pub(crate) const SUPER_USERS: &str = "super.users";
+pub(crate) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Settings that can be set only in the server's configuration file.
 pub static SERVER_KEYS: &[Key] = &[
@@ -87,6 +91,28 @@ pub static SERVER_KEYS: &[Key] = &[
         "File with the username and password for the Connect worker.",
     )
     .or(""),
+    Key::new(
+        RUN_AS,
+        Text,
+        "caller: a statement needs its caller's ACLs, or those of User:ANONYMOUS without a login. \
+         server: every caller has the server's own rights, as in ksqlDB.",
+    )
+    .or("caller")
+    .rule(Rule::OneOfAnyCase(&["caller", "server"])),
+    Key::new(
+        SUPER_USERS,
+        Text,
+        "Callers of a standalone server that need no ACLs, separated by semicolons. Copy the \
+         brokers' value.",
+    )
+    .or(""),
+    Key::new(
+        ALLOW_EVERYONE,
+        Boolean,
+        "Allow the callers of a standalone server to access resources that have no ACLs. Copy the \
+         brokers' value.",
+    )
+    .or("false"),
     Key::new(
         "ksql.access.validator.enable",
         Text,

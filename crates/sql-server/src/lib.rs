@@ -18,6 +18,7 @@
 //! - `processing_log`: reporting the records that queries skip
 //! - `start`: one-time initialization of the server's state
 //! - `statements`: statement requests and their response entities
+//! - `rights`: applying the cluster's ACLs to callers
 //! - `select`: push queries, pull queries and `PRINT`
 //! - `extensions`: user-defined functions in WebAssembly
 //! - `lines`: splitting a byte stream into lines
@@ -43,6 +44,7 @@ mod overrides;
 mod peers;
 mod persistent;
 mod processing_log;
+mod rights;
 mod schemas;
 mod select;
 mod server;
@@ -55,3 +57,4 @@ pub use error::StartError;
 pub use http::SqlServer;
 pub use memory::query_budget;
 pub use ottla_sql::set_server_zone;
+pub use rights::NodeAuthorizer;

@@ -67,6 +67,12 @@ fn normalize(key: &str) -> String {
     rest.to_owned()
 }
 
+/// Returns the dead-letter topics that overrides name.
+pub(crate) fn dead_letter_topics(overrides: &Settings) -> impl Iterator<Item = &str> {
+    let named = overrides.iter().filter(|(key, _)| normalize(key) == DEAD_LETTER_TOPIC);
+    named.map(|(_, topic)| topic.trim()).filter(|topic| !topic.is_empty())
+}
+
 /// Returns true for settings that only the server's configuration file can set.
 pub(crate) fn is_server_only(key: &str) -> bool {
     let key = normalize(key);

@@ -17,6 +17,7 @@ use crate::drop_counters::DropCounters;
 use crate::error::ApiError;
 use crate::json::{number, object, text};
 use crate::keys;
+use crate::rights::Acls;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
@@ -40,6 +41,7 @@ fn topic(config: &SqlConfig) -> String {
 /// Starts the log writer. The returned reporter counts dropped rows, and never blocks.
 pub(crate) fn start(
     config: &SqlConfig,
+    acls: Arc<Acls>,
     producer: Producer,
     drop_counters: DropCounters,
     now: Arc<dyn Fn() -> i64 + Send + Sync>,
@@ -53,7 +55,7 @@ pub(crate) fn start(
     let includes_rows = keys::is_enabled(&config.settings, "ksql.logging.processing.rows.include");
     let drop_time = Arc::clone(&now);
     tokio::spawn(async move {
-        while let Some(message) = problems.recv().await {
+        while let Some(mut message) = problems.recv().await {
             let location = message.location.as_ref();
             tracing::warn!(
                 query = message.query,
@@ -71,6 +73,10 @@ pub(crate) fn start(
                 tracing::warn!(lost, "processing log entries dropped: too many at a time");
             }
             if is_written {
+                // A message can quote a record that the readers of the log may not read.
+                if !includes_rows && acls.are_enforced() {
+                    message.message = format!("{}; see the server's log", summary(&message));
+                }
                 let line = log_entry(&message, now(), includes_rows);
                 let record = ProducerRecord::new(topic.clone(), line.to_string());
                 let sent = producer.send(record).await;
@@ -193,5 +199,5 @@ pub(crate) async fn create_stream(server: &Arc<Server>) -> Result<(), ApiError> 
     let statement = format!(
         "CREATE STREAM IF NOT EXISTS `{name}` ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='JSON');"
     );
-    statements::run(server, &statement, Session::default()).await.map(drop)
+    statements::run(server, &statement, Session::for_server()).await.map(drop)
 }

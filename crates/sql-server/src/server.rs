@@ -37,6 +37,7 @@ use crate::overrides;
 use crate::peers::{self, Peers};
 use crate::persistent::{PartitioningCheck, Queries, QueryHandle, now_ms};
 use crate::processing_log;
+use crate::rights::Acls;
 use crate::schemas;
 use crate::select::ClientQueries;
 use crate::statements;
@@ -159,6 +160,7 @@ pub(crate) struct Server {
     pub config: SqlConfig,
     pub admin: Admin,
     pub cluster_id: String,
+    pub acls: Arc<Acls>,
     pub producer: Producer,
     /// Client for the other servers in the service.
     pub http: HttpClient,
@@ -219,6 +221,7 @@ impl Server {
         let admin = Admin::new(Cluster::new(config.client.clone()).map_err(failed)?);
         let cluster = admin.describe_cluster(DescribeClusterOptions::default());
         let cluster_id = cluster.await.map_err(failed)?.cluster_id;
+        let acls = Acls::open(config, &admin, &cluster_id).await;
         let opened = match &config.queries_file {
             None => {
                 let topic = config.command_topic();
@@ -249,8 +252,13 @@ impl Server {
         processing_log::create_topic(config, &admin).await.map_err(failed)?;
         let now = Arc::clone(&engine.function_context.now);
         let drop_counters = DropCounters::default();
-        engine.reporter =
-            Some(processing_log::start(config, producer.clone(), drop_counters.clone(), now));
+        engine.reporter = Some(processing_log::start(
+            config,
+            Arc::clone(&acls),
+            producer.clone(),
+            drop_counters.clone(),
+            now,
+        ));
         engine.limits = Some(limits::start(admin.clone()));
         engine.compressed_size = Some(limits::compressed_size);
         // Query numbers start at random, so that the IDs of push queries differ between servers.
@@ -263,6 +271,7 @@ impl Server {
             producer,
             admin,
             cluster_id,
+            acls: Arc::clone(&acls),
             client_queries: ClientQueries::new(drop_counters.clone()),
             drop_counters,
             log,
@@ -280,6 +289,8 @@ impl Server {
         });
         *started_server = Some(Arc::clone(&server));
         peers::start(&server);
+        let following = acls.follow(server.admin.clone(), Arc::downgrade(&server));
+        server.background_tasks.lock().push(tokio::spawn(following));
         server.background_tasks.lock().push(tokio::spawn(views::guard_disk(Arc::clone(&server))));
         let (Some(log), Some(mut consumer)) = (&server.log, consumer) else {
             statements::run_file(&server).await?;
@@ -326,7 +337,8 @@ impl Server {
             format!("the statement that created {name} is waiting: {}", wait.cause)
         });
         let error = outage.clone().or_else(|| self.newer_release_error()).or(waits);
-        [("metastore", None), ("kafka", outage), ("commandRunner", error)]
+        let kafka = outage.or_else(|| self.acls.current().err().map(|error| error.message));
+        [("metastore", None), ("kafka", kafka), ("commandRunner", error)]
     }
 
     /// Returns the error for new statements if the topic has commands from a later release.

@@ -36,10 +36,13 @@ use ottla_sql::{Engine, StatementOutcome};
 use crate::error::{ApiError, BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::keys;
+use crate::rights::{self, Action, Rights, Scope};
 use crate::server::Server;
 pub(crate) use access::check_readable;
 use audit::Change;
+pub(crate) use distribute::topic_to_delete;
 pub(crate) use headless::run_file;
+pub(crate) use queries::is_push_id;
 pub(crate) use session::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session, check_overrides};
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.
@@ -70,6 +73,20 @@ pub(crate) async fn run(
 pub(crate) async fn run_parsed(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
+    session: Session,
+) -> Result<Vec<Json>, ApiError> {
+    let restricted = Rights::of(server, &session)?
+        .map(|rights| (rights, parsed.iter().map(Parsed::text).collect::<Vec<_>>().join("\n")));
+    let mut response = Box::pin(run_unfiltered(server, parsed, session)).await;
+    if let Some((rights, written)) = restricted {
+        rights::filter_response(server, rights, &written, &mut response).await;
+    }
+    response
+}
+
+async fn run_unfiltered(
+    server: &Arc<Server>,
+    parsed: Vec<Parsed>,
     mut session: Session,
 ) -> Result<Vec<Json>, ApiError> {
     if parsed.is_empty() {
@@ -81,9 +98,8 @@ pub(crate) async fn run_parsed(
     // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
     let topics = if needs_topics { server.topics().await? } else { BTreeMap::new() };
-    views::infer_inputs(server, &parsed, &mut session).await?;
     let changes: Vec<Option<Change>> = parsed.iter().map(Change::from_statement).collect();
-    let (dry_run_engine, parsed) = match validate(server, parsed, topics, &session).await {
+    let (dry_run_engine, parsed) = match validate(server, parsed, topics, &mut session).await {
         Ok(validated) => validated,
         Err(error) => {
             for change in changes.into_iter().flatten() {
@@ -124,8 +140,9 @@ async fn validate(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     topics: BTreeMap<String, TopicSize>,
-    session: &Session,
+    session: &mut Session,
 ) -> Result<(Engine, Vec<Parsed>), ApiError> {
+    views::infer_inputs(server, &parsed, session).await?;
     let inputs = undeclared::persistent_inputs(parsed.iter().filter_map(|command| match command {
         Parsed::Statement(parsed) => Some(&parsed.statement),
         _ => None,
@@ -150,6 +167,7 @@ async fn dry_run(
     let mut dry_run_engine = server.metastore().engine.clone();
     dry_run_engine.schemas = Arc::new(DryRunSchemas::new(dry_run_engine.schemas.clone()));
     dry_run_engine.topics = topics;
+    let rights = Rights::of(server, session)?;
     let mut session = session.clone();
     let limit =
         keys::number::<usize>(&server.config.settings, "ksql.query.persistent.active.limit");
@@ -167,6 +185,12 @@ async fn dry_run(
                 });
             }
             session.apply(&statement.statement)?;
+            if let Some(rights) = &rights {
+                let scope = Scope::new(rights, &dry_run_engine).with_session(&session);
+                let scope = scope.with_topics(Some(&dry_run_engine.topics));
+                let checked = scope.check(Action::Command(command));
+                checked.map_err(|error| error.in_statement(&statement.text))?;
+            }
             if is_session_statement(&statement.statement)
                 || matches!(statement.statement, Statement::Assert(_) | Statement::Explain(_))
             {
@@ -224,6 +248,10 @@ async fn execute(
     session: &mut Session,
     dry_run_engine: &Engine,
 ) -> Result<Option<Json>, ApiError> {
+    // The rights and the catalog may have changed since the request was validated.
+    rights::authorize(server, session, &server.metastore().engine, Action::Command(command))
+        .await
+        .map_err(|error| error.in_statement(command.text()))?;
     let entity = match command {
         Parsed::Statement(parsed) => match &parsed.statement {
             statement if is_session_statement(statement) => {
@@ -275,10 +303,6 @@ async fn handle_request(
     session: &Session,
     statement: &str,
 ) -> Result<Json, ApiError> {
-    let to_error = |error: ApiError| match error.statement {
-        None if error.code == BAD_REQUEST => ApiError::for_statement(error.message, statement),
-        _ => error,
-    };
     let outcome = match request {
         Request::Describe { name, is_extended } => {
             describe::source(server, session, name, *is_extended).await
@@ -292,7 +316,7 @@ async fn handle_request(
         | Request::DescribeConnector(_) => connectors::run(server, request, session).await,
         _ => show::run(server, request, session).await,
     };
-    outcome.map_err(to_error)
+    outcome.map_err(|error| error.in_statement(statement))
 }
 
 /// Adds the statement's text to a response entity, after the type field.

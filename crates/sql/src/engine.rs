@@ -67,8 +67,9 @@ pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
-const SERVER_SETTING_PREFIXES: [&str; 10] = [
+const SERVER_SETTING_PREFIXES: [&str; 12] = [
     "access.control.",
+    "allow.everyone.",
     "authentication.",
     "java.security.",
     "ksql.",
@@ -78,6 +79,7 @@ const SERVER_SETTING_PREFIXES: [&str; 10] = [
     "ssl.client.",
     "ssl.keystore.reload",
     "ssl.keystore.watch.",
+    "super.users",
 ];
 
 /// A topic's partition count and replication factor.

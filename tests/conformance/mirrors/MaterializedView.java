@@ -36,6 +36,7 @@ final class MaterializedView implements Application {
     Files.write(directory.resolve("sql.properties"), List.of(
         "bootstrap.servers=" + cluster.bootstrap(),
         "listeners=" + url,
+        "super.users=User:ANONYMOUS",
         "ksql.streams.state.dir=" + directory.resolve("state")));
     server = new Program(directory, System.getenv("OTTLA_BINARY"), "sql-server", "sql.properties");
     server.awaitListener(port);

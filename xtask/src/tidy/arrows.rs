@@ -348,6 +348,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "registry",
             "registry-client",
             "mirror",
+            "security",
             "client",
             "state-topic",
             "streams",

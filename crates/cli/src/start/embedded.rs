@@ -37,12 +37,22 @@ impl HostNode<'_> {
 /// node is usable without the service, so a port conflict or missing credentials only cause a
 /// warning.
 pub(super) async fn start<P: HttpService>(node: HostNode<'_>, others: Values) -> Option<P> {
+    start_with(node, others, |_| {}).await
+}
+
+/// Like [`start`], with a change to the configuration that no setting expresses.
+pub(super) async fn start_with<P: HttpService>(
+    node: HostNode<'_>,
+    others: Values,
+    adjust: impl FnOnce(&mut P::Config),
+) -> Option<P> {
     let listener =
         node.config.text_by_name(&key::<P>("listener")).filter(|text| !text.is_empty())?;
     let started = async {
         let values = settings::<P>(node, listener, others)?;
         let mut config = P::read(&values)?;
         P::http_mut(&mut config).audit = node.auditor(P::AUDITED_AS);
+        adjust(&mut config);
         check_authentication::<P>(node, &values, &config)?;
         P::start(config).await
     };

@@ -95,7 +95,7 @@ impl EmbeddedServices {
         let host = HostNode { config, listening: &node.listening, audit: audit.as_ref() };
         self.registry = embedded::start(host, BTreeMap::new()).await;
         schema_validation::connect(node, host, self.registry.as_ref());
-        self.sql = sql::start_embedded(host, self.registry.as_ref(), uses_defaults).await;
+        self.sql = sql::start_embedded(node, host, self.registry.as_ref(), uses_defaults).await;
         let servers = [
             (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
             (ServiceKind::Sql, self.sql.as_ref().map(Sql::urls)),
@@ -103,6 +103,11 @@ impl EmbeddedServices {
         self.console = console::start_embedded(host, servers).await;
         self.tables = Tables::start_embedded(node, host, self.registry.as_ref()).await;
         sql::start_queries(self.sql.as_ref(), config, node.topics());
+    }
+
+    /// Returns whether the schema registry, SQL and the console are running.
+    pub(super) fn running(&self) -> [bool; 3] {
+        [self.registry.is_some(), self.sql.is_some(), self.console.is_some()]
     }
 
     /// Formats the services' addresses for the startup message.

@@ -3,23 +3,25 @@
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use ottla_audit::{Auditor, Service};
-use ottla_http_server::HttpConfig;
+use ottla_http_server::{Address, HttpConfig, is_loopback};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     LOG_DIR, LOG_DIRS, OTTLA_SQL_LISTENER, OTTLA_SQL_POSTGRES_LISTENER,
 };
-use ottla_node::KnownTopics;
+use ottla_node::{KnownTopics, Node};
 use ottla_registry_server::RegistryServer;
 use ottla_sql_postgres::PostgresServer;
-use ottla_sql_server::{SqlConfig, SqlServer, StartError};
+use ottla_sql_server::keys::RUN_AS;
+use ottla_sql_server::{NodeAuthorizer, SqlConfig, SqlServer, StartError};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::embedded::{self, HostNode};
 use super::http_service::{self, ClientService, HttpService, Values};
-use super::registry;
+use super::{local_client, registry};
 
 /// The directory for query state, next to the node's partition directories.
 const STATE_DIRECTORY: &str = "sql-state";
@@ -119,6 +121,7 @@ impl HttpService for Sql {
     }
 
     async fn start(config: SqlConfig) -> Result<Self> {
+        check_credentials_are_not_lent(&config)?;
         let server = SqlServer::start(config).await?;
         let postgres = PostgresServer::start(server.service()).await;
         Ok(Self { server, postgres })
@@ -150,9 +153,42 @@ impl HttpService for Sql {
     }
 }
 
+/// Rejects a server that would let remote callers without a login use its Kafka credentials, unless
+/// its operator has chosen that.
+fn check_credentials_are_not_lent(config: &SqlConfig) -> Result<()> {
+    if config.runs_as_server() || !local_client::has_credentials(&config.settings, "") {
+        return Ok(());
+    }
+    for address in Sql::listeners(config).iter().filter_map(|listener| Address::parse(listener)) {
+        if !is_loopback(&address.authority)
+            && !config.http.requires_authentication(address.is_secure)
+        {
+            bail!(
+                "callers of SQL at {address} need no login, but would access Kafka with the server's \
+                 credentials\n  hint: set authentication.method=BASIC, listen on localhost, or set \
+                 {RUN_AS}=server to give every caller the server's rights"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns the authorizer of a node's broker, or `None` if the node is only a controller.
+fn node_authorizer(node: &Node) -> Option<NodeAuthorizer> {
+    let broker = node.broker()?;
+    let weak = Arc::downgrade(broker);
+    // Once the broker has stopped, the default authorizer denies everything.
+    let current = move || weak.upgrade().and_then(|broker| broker.authorizer()).unwrap_or_default();
+    Some(NodeAuthorizer {
+        cluster_id: node.cluster_id.clone(),
+        current: broker.authorizer().is_some().then(|| Arc::new(current) as _),
+    })
+}
+
 /// Starts the embedded SQL server if it is enabled. `uses_defaults` is true for a node without a
 /// configuration file, which also keeps a processing log of skipped records.
 pub(super) async fn start_embedded(
+    running: &Node,
     node: HostNode<'_>,
     registry: Option<&RegistryServer>,
     uses_defaults: bool,
@@ -172,7 +208,8 @@ pub(super) async fn start_embedded(
     if let Some(address) = node.config.text(OTTLA_SQL_POSTGRES_LISTENER) {
         values.insert(OTTLA_SQL_POSTGRES_LISTENER.name().to_owned(), address.to_owned());
     }
-    let sql: Sql = embedded::start(node, values).await?;
+    let adjust = |config: &mut SqlConfig| config.node_authorizer = node_authorizer(running);
+    let sql: Sql = embedded::start_with(node, values, adjust).await?;
     if let Err(error) = &sql.postgres {
         let error = anyhow::Error::from(error.clone());
         embedded::warn(&error.context("the node runs without the listener for PostgreSQL clients"));

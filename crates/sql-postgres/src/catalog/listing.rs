@@ -8,7 +8,7 @@ use ottla_sql::parser::syntax::{
 };
 use ottla_sql::parser::tokenize;
 use ottla_sql::types::{Column, ColumnRole, SqlType};
-use ottla_sql_server::connection::Connection;
+use ottla_sql_server::connection::{Connection, Snapshot};
 use twox_hash::XxHash3_64;
 
 use crate::error::Result;
@@ -46,9 +46,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub async fn new(connection: &Connection) -> Result<Self> {
+    pub async fn new(connection: &Connection, snapshot: &Snapshot) -> Result<Self> {
         let topics = connection.topics().await?;
-        let snapshot = connection.snapshot();
         let catalog = &snapshot.engine().catalog;
         let mut listing = Self::default();
         for source in catalog.sources.values() {
@@ -100,6 +99,7 @@ impl Listing {
     pub async fn load_columns(
         &mut self,
         connection: &Connection,
+        snapshot: &Snapshot,
         constants: &BTreeSet<String>,
     ) -> Result<()> {
         // A constant may be a pattern for `LIKE`, or a name with a schema and quotes.
@@ -110,7 +110,7 @@ impl Listing {
             if relation.needs_sample && !is_named {
                 continue;
             }
-            match relation_columns(connection, &relation.source).await {
+            match relation_columns(connection, snapshot, &relation.source).await {
                 Ok(columns) => relation.columns = columns,
                 Err(error) if is_named => return Err(error),
                 Err(error) => tracing::debug!(error.message, "cannot list the columns of a view"),

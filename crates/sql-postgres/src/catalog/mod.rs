@@ -78,12 +78,13 @@ pub(crate) async fn attach(
     let reads_catalog = query.sources().any(has_relation);
     *query = VIEWS.expand_views(query).into_owned();
     let sources: BTreeSet<_> = query.sources().map(str::to_owned).collect();
-    let mut listing = Listing::new(connection).await?;
+    let snapshot = connection.snapshot().await?;
+    let mut listing = Listing::new(connection, &snapshot).await?;
     if sources.contains(listing::COLUMNS) {
-        listing.load_columns(connection, &constants(text, parameters)?).await?;
+        listing.load_columns(connection, &snapshot, &constants(text, parameters)?).await?;
     }
     query.with.splice(0..0, sources.iter().filter_map(|name| listing.named_query(name)));
-    let mut registry = FunctionRegistry::clone(&connection.snapshot().engine().functions);
+    let mut registry = FunctionRegistry::clone(&snapshot.engine().functions);
     functions::register(&mut registry, Arc::new(listing), settings, reads_catalog);
     Ok(Arc::new(registry))
 }

@@ -87,6 +87,12 @@ impl Session {
         let entity = if resolved.effect == Effect::Write {
             self.check_writable()?;
             self.check_continuous_query(&command)?;
+            if let Command::Statement(Parsed {
+                statement: Sql::InsertValues { target, .. }, ..
+            }) = &command
+            {
+                self.connection.authorize_insert(target)?;
+            }
             convert_values(&mut command, resolved)?;
             self.client.check_interrupts()?;
             // A write is not interrupted, because its outcome would be unknown.

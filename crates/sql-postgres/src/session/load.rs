@@ -44,6 +44,7 @@ impl Session {
         else {
             return Err(Error::new(code::SYNTAX_ERROR, "COPY needs a table and its columns."));
         };
+        self.connection.authorize_insert(&target)?;
         let columns = insert_columns(insert, &target, &columns)?;
         let count = columns.len();
         self.client.send(&CopyInResponse::new(0, column_count(count)?, vec![0; count]))?;

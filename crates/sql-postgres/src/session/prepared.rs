@@ -131,8 +131,7 @@ impl Session {
         text: &str,
     ) -> Result<Arc<Resolved>> {
         let cached = prepared.resolved.lock().clone();
-        if let Some(cached) = cached.filter(|cached| cached.snapshot == self.connection.snapshot())
-        {
+        if let Some(cached) = cached.filter(|cached| self.connection.is_current(&cached.snapshot)) {
             return Ok(cached);
         }
         let count = prepared.parameter_types.len();

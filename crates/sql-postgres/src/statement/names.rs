@@ -61,7 +61,7 @@ pub(crate) async fn resolve(
     text: &str,
     parameter_count: usize,
 ) -> Result<Resolved> {
-    let snapshot = connection.snapshot();
+    let snapshot = connection.snapshot().await?;
     let placeholders = vec![Parameter::Untyped(Placeholder::default()); parameter_count];
     let (command, names) = parse(text, &snapshot, &placeholders)?;
     if parameter_count > 0 && !accepts_parameters(&command) {
@@ -89,7 +89,8 @@ pub(crate) async fn resolve(
         resolved.is_declared &= declared.is_some();
         let (name, columns) = if let Some(name) = declared {
             // The planner reports why a view's query is invalid.
-            let columns = relation_columns(connection, &name).await.unwrap_or_default();
+            let columns =
+                relation_columns(connection, &resolved.snapshot, &name).await.unwrap_or_default();
             (name, columns)
         } else if read.contains(name)
             && !catalog::has_relation(name)
@@ -120,8 +121,12 @@ pub(crate) async fn resolve(
 }
 
 /// Returns the columns of a stream, a table or a view, in the order of `SELECT *`.
-pub(crate) async fn relation_columns(connection: &Connection, name: &str) -> Result<Vec<Column>> {
-    if let Some(source) = connection.snapshot().engine().catalog.sources.get(name) {
+pub(crate) async fn relation_columns(
+    connection: &Connection,
+    snapshot: &Snapshot,
+    name: &str,
+) -> Result<Vec<Column>> {
+    if let Some(source) = snapshot.engine().catalog.sources.get(name) {
         return Ok(source.visible_columns().cloned().collect());
     }
     let from = FromSource { name: name.to_owned(), body: FromBody::Named, ..FromSource::default() };

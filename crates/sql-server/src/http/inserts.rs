@@ -112,7 +112,11 @@ fn body_error(error: BodyError) -> String {
     format!("The body cannot be read: {error}")
 }
 
-pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
+pub(super) async fn run(
+    server: &Arc<Server>,
+    session: Session,
+    request: Request,
+) -> Result<Response, ApiError> {
     let format = media_types::for_inserts(request.headers());
     let mut rows = LineReader::new(request.into_body());
     let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
@@ -122,15 +126,17 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
     let Some(target) = first.get("target").and_then(Json::as_str) else {
         return Err(bad_request("The first line has no 'target' field".to_owned()));
     };
-    let session = Session::from_request(&first, "properties", &server.config)?;
+    let session = session.with_body(&first, "properties", &server.config)?;
     let target = normalize_identifier(target);
     let metastore = server.metastore();
+    insert::authorize(server, &session, &metastore, &target)?;
     if !metastore.engine.catalog.sources.contains_key(&target) {
         return Err(bad_request(format!("Cannot insert values into an unknown stream: {target}")));
     }
     let settings = Arc::new(insert::effective_settings(&metastore, &session));
     let inserts = InsertStream {
         server: Arc::clone(server),
+        session,
         target: Arc::new(target),
         settings,
         rows,
@@ -158,6 +164,7 @@ fn parse_line(line: &[u8]) -> Result<Json, String> {
 /// An insert stream, which acknowledges rows in the order in which they arrive.
 struct InsertStream {
     server: Arc<Server>,
+    session: Session,
     target: Arc<String>,
     settings: Arc<Settings>,
     rows: LineReader,
@@ -217,6 +224,12 @@ impl InsertStream {
     /// Starts producing the rows.
     async fn insert(&mut self, rows: Vec<Bytes>) {
         let metastore = self.server.metastore();
+        if let Err(error) = insert::authorize(&self.server, &self.session, &metastore, &self.target)
+        {
+            self.in_flight.add(&self.server, Err(error)).await;
+            self.is_input_finished = true;
+            return;
+        }
         let settings = Arc::clone(&self.settings);
         let target = Arc::clone(&self.target);
         let count = rows.len();

@@ -3,6 +3,7 @@
 use ottla_sql::executor::{HoldReason, Holder};
 
 use crate::persistent::StatefulTask;
+use crate::rights::{Rights, Scope};
 use crate::server::Server;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -42,9 +43,14 @@ const METRICS: [Metric; 4] = [
     },
 ];
 
-pub(super) fn render(server: &Server) -> String {
+/// Renders the metrics of the queries whose topics the caller may describe.
+pub(super) fn render(server: &Server, rights: Option<&Rights>) -> String {
+    let metastore = server.metastore();
+    let is_shown = |id: &str| {
+        rights.is_none_or(|rights| Scope::new(rights, &metastore.engine).may_monitor(id))
+    };
     let mut tasks = Vec::new();
-    for running in server.queries() {
+    for running in server.queries().iter().filter(|running| is_shown(&running.query.id)) {
         let query = escape(&running.query.id);
         for task in running.stateful_tasks() {
             tasks.push((format!("query=\"{query}\",task=\"{}\"", task.partition), task));
@@ -59,15 +65,17 @@ pub(super) fn render(server: &Server) -> String {
             );
         }
     }
-    lines.extend(dropped_rows(server));
+    lines.extend(dropped_rows(server, is_shown));
     lines.concat()
 }
 
-fn dropped_rows(server: &Server) -> Vec<String> {
+fn dropped_rows(server: &Server, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let name = "ottla_sql_dropped_rows_total";
     let help = "Rows that the query has dropped since it started on this server.";
     let mut lines = vec![format!("# HELP {name} {help}\n# TYPE {name} counter\n")];
-    for (query, drops) in server.drop_counters.all() {
+    for (query, drops) in
+        server.drop_counters.all().into_iter().filter(|(query, _)| is_shown(query))
+    {
         for (reason, counter) in drops {
             let labels = format!("query=\"{}\",reason=\"{}\"", escape(&query), reason.name());
             lines.push(format!("{name}{{{labels}}} {}\n", counter.rows));

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use ottla_audit::Caller;
 use ottla_java::regex::anchored_pattern;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
@@ -14,13 +13,18 @@ use crate::config::SqlConfig;
 use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::overrides::OverridePolicy;
+use crate::rights::{self, Action, Rights, Scope};
 use crate::server::Server;
 use crate::statements::{self, Session};
 
 /// The ksqlDB version whose API this server implements.
 const VERSION: &str = "8.4.0";
 
-pub(super) fn handle(server: &Arc<Server>, path: &[&str]) -> Result<Response, ApiError> {
+pub(super) fn handle(
+    server: &Arc<Server>,
+    session: &Session,
+    path: &[&str],
+) -> Result<Response, ApiError> {
     let service = || text(server.config.service_id());
     let body = match path {
         ["info"] => object([(
@@ -36,7 +40,8 @@ pub(super) fn handle(server: &Arc<Server>, path: &[&str]) -> Result<Response, Ap
             let health = server.health();
             // This endpoint is unauthenticated, and the error messages contain stream and table
             // names.
-            let shows_causes = server.config.http.login.is_none();
+            let shows_causes = server.config.http.login.is_none()
+                && !matches!(Rights::of(server, session), Ok(Some(_)));
             let is_healthy = health.iter().all(|(_, error)| error.is_none());
             let details = health.map(|(part, error)| {
                 let mut detail = vec![("isHealthy".to_owned(), Json::Boolean(error.is_none()))];
@@ -54,22 +59,38 @@ pub(super) fn handle(server: &Arc<Server>, path: &[&str]) -> Result<Response, Ap
         ["status"] => {
             let status =
                 |(id, outcome): (String, crate::server::CommandOutcome)| (id, text(outcome.status));
-            let statuses = server.outcomes().into_iter().map(status).collect();
+            let rights = Rights::of(server, session)?;
+            let mut outcomes = server.outcomes();
+            outcomes.retain(|id, _| may_see_command(server, rights.as_ref(), id));
+            let statuses = outcomes.into_iter().map(status).collect();
             object([("commandStatuses", Json::Object(statuses))])
         }
-        ["status", id @ ..] => match server.outcome(&id.join("/")) {
-            Some(outcome) => object([
+        ["status", id @ ..] => {
+            let id = id.join("/");
+            let is_visible = may_see_command(server, Rights::of(server, session)?.as_ref(), &id);
+            let Some(outcome) = server.outcome(&id).filter(|_| is_visible) else {
+                return Err(ApiError::new(NOT_FOUND, "Command not found"));
+            };
+            object([
                 ("status", text(outcome.status)),
                 ("message", text(outcome.message)),
                 ("queryId", Json::text_or_null(outcome.query)),
-            ]),
-            None => return Err(ApiError::new(NOT_FOUND, "Command not found")),
-        },
+            ])
+        }
         ["v1", "metadata"] => object([("version", text(VERSION)), ("clusterId", scope(server))]),
         ["v1", "metadata", "id"] => scope(server),
         _ => return Err(ApiError::new(NOT_FOUND, format!("Not found: /{}", path.join("/")))),
     };
     Ok(json_response(200, &body))
+}
+
+/// Returns true if the caller may see the source or the query in the middle of a command's ID.
+fn may_see_command(server: &Server, rights: Option<&Rights>, id: &str) -> bool {
+    let Some(rights) = rights.filter(|rights| !rights.is_administrator()) else { return true };
+    let metastore = server.metastore();
+    let scope = Scope::new(rights, &metastore.engine);
+    let name = id.split_once('/').and_then(|(_, rest)| rest.rsplit_once('/'));
+    name.is_some_and(|(name, _)| scope.may_see(name) || scope.may_see_query(name))
 }
 
 fn scope(server: &Server) -> Json {
@@ -109,9 +130,9 @@ fn unused_view(server: &Server) -> Option<String> {
 pub(super) async fn terminate(
     server: &Arc<Server>,
     body: &Json,
-    caller: Caller,
+    session: Session,
 ) -> Result<Response, ApiError> {
-    let session = Session { caller, ..Session::default() };
+    rights::authorize(server, &session, &server.metastore().engine, Action::Administer).await?;
     let patterns: Vec<Regex> = body
         .get("deleteTopicList")
         .map_or(&[][..], Json::elements)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -42,7 +42,11 @@ const CLOSE_REJECTED: u16 = 1003;
 
 type Socket = TokioIo<Upgraded>;
 
-pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response, ApiError> {
+pub(super) fn run(
+    server: &Arc<Server>,
+    session: Session,
+    mut request: Request,
+) -> Result<Response, ApiError> {
     let key = request.headers().get("sec-websocket-key").and_then(|key| key.to_str().ok());
     let accept = key.map(|key| STANDARD.encode(Sha1::digest(format!("{key}{HANDSHAKE}"))));
     let upgrade = request.extensions_mut().remove::<OnUpgrade>();
@@ -50,11 +54,10 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
         return Err(ApiError::new(BAD_REQUEST, "This endpoint requires a WebSocket connection"));
     };
     let query = request.uri().query().unwrap_or_default().to_owned();
-    let headers = request.headers().clone();
     let server = Arc::clone(server);
     tokio::spawn(async move {
         match upgrade.await {
-            Ok(upgraded) => serve(&server, &query, &headers, TokioIo::new(upgraded)).await,
+            Ok(upgraded) => serve(&server, &query, session, TokioIo::new(upgraded)).await,
             Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),
         }
     });
@@ -70,11 +73,11 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
 }
 
 /// Sends a result until it ends or the client closes the connection.
-async fn serve(server: &Arc<Server>, query: &str, headers: &HeaderMap, socket: Socket) {
+async fn serve(server: &Arc<Server>, query: &str, session: Session, socket: Socket) {
     let (mut reader, mut writer) = tokio::io::split(socket);
     let (pings, mut pinged) = tokio::sync::mpsc::channel(1);
     let outcome = tokio::select! {
-        outcome = send(server, query, headers, &mut writer, &mut pinged) => outcome,
+        outcome = send(server, query, session, &mut writer, &mut pinged) => outcome,
         () = read(&mut reader, pings) => Ok(()),
     };
     let (code, reason) = match &outcome {
@@ -94,7 +97,7 @@ async fn serve(server: &Arc<Server>, query: &str, headers: &HeaderMap, socket: S
 async fn send(
     server: &Arc<Server>,
     query: &str,
-    headers: &HeaderMap,
+    session: Session,
     writer: &mut WriteHalf<Socket>,
     pinged: &mut tokio::sync::mpsc::Receiver<Vec<u8>>,
 ) -> Result<(), ApiError> {
@@ -108,8 +111,7 @@ async fn send(
         .or_else(|| body.get("sql"))
         .and_then(Json::as_str)
         .ok_or_else(|| bad_request("the request has no 'ksql' field"))?;
-    let session = Session::from_request(&body, "streamsProperties", &server.config)?
-        .with_credentials(headers);
+    let session = session.with_body(&body, "streamsProperties", &server.config)?;
     let disconnected =
         |_: std::io::Error| ApiError::new(BAD_REQUEST, "the client has disconnected");
     match select::run(server, statement, session).await? {

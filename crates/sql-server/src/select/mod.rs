@@ -36,6 +36,7 @@ pub(crate) use print::PrintedTopic;
 use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
 pub(crate) use standard::{ScanProgress, is_intact};
+use undeclared::described_topics;
 pub(crate) use undeclared::{infer_sources, visible_topics};
 use views::AwaitedViews;
 use warnings::Warning;
@@ -161,14 +162,15 @@ pub(crate) async fn start(
     text: &str,
     mut session: Session,
 ) -> Result<(QueryResult, Notices), ApiError> {
-    let with_statement = |error: ApiError| match error.statement {
-        None if error.code == BAD_REQUEST => ApiError::for_statement(error.message, text),
-        _ => error,
-    };
-    let notices = notices::prepare(server, query, &mut session).await.map_err(with_statement)?;
-    match select(server, query, text, &session).await {
+    let prepared = notices::prepare(server, query, &mut session).await;
+    let (notices, permit) = prepared.map_err(|error| error.in_statement(text))?;
+    let started = select(server, query, text, &session).await.and_then(|result| match permit {
+        Some(permit) => permit.guard(server, &session, query, result),
+        None => Ok(result),
+    });
+    match started {
         Ok(result) => Ok((result, notices)),
-        Err(error) => Err(with_statement(notices.explain(error))),
+        Err(error) => Err(notices.explain(error).in_statement(text)),
     }
 }
 
@@ -178,7 +180,7 @@ pub(crate) async fn describe(
     query: &Query,
     mut session: Session,
 ) -> Result<Vec<Column>, ApiError> {
-    let notices = notices::prepare(server, query, &mut session).await?;
+    let (notices, _) = notices::prepare(server, query, &mut session).await?;
     let mut engine = server.metastore().engine.clone();
     session.apply_to(&mut engine);
     let query = query.clone();
@@ -198,7 +200,7 @@ async fn select(
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
     // ksqlDB's paths come first, so that a key lookup is planned only once.
-    let views = AwaitedViews::new(server, query.sources());
+    let views = AwaitedViews::new(server, session, query.sources());
     let must_wait = !session.skips_forwarding && !matches!(views.pending(server), Ok(None));
     let started = if must_wait || query.is_subscription() {
         Err(ApiError::new(BAD_REQUEST, "The statement needs standard SQL."))

@@ -15,6 +15,7 @@ use super::views::AwaitedViews;
 use super::warnings::Warning;
 use crate::error::ApiError;
 use crate::json::{object, strings, text};
+use crate::rights::revocation::Permit;
 use crate::server::Server;
 use crate::statements::Session;
 
@@ -27,12 +28,13 @@ pub(crate) struct Notices {
     cautions: Vec<String>,
 }
 
-/// Adds the query's undeclared topics to the session, and returns the query's notices.
+/// Adds the query's undeclared topics to the session, and checks the caller's rights. Returns the
+/// query's notices, and its permit if the caller is restricted.
 pub(crate) async fn prepare(
     server: &Server,
     query: &Query,
     session: &mut Session,
-) -> Result<Notices, ApiError> {
+) -> Result<(Notices, Option<Permit>), ApiError> {
     let metastore = server.metastore();
     let expanded = metastore.engine.catalog.expand_views(query);
     let names: Vec<_> = expanded.sources().collect();
@@ -40,9 +42,10 @@ pub(crate) async fn prepare(
     let unknown: Vec<_> = names.iter().copied().filter(|name| !is_inferred(name)).collect();
     let inferred = infer_sources(server, session, &unknown).await?;
     session.inferred.extend(inferred);
+    let permit = Permit::for_query(server, session, query)?;
     let mut notices = Notices::for_inferred(&session.inferred);
     if !session.skips_forwarding {
-        notices.cautions = AwaitedViews::new(server, names).warnings(server).await;
+        notices.cautions = AwaitedViews::new(server, session, names).warnings(server).await;
     }
     if session.allows_standard(server) {
         notices.cautions.extend(replacement_warning(query).map(str::to_owned));
@@ -53,7 +56,7 @@ pub(crate) async fn prepare(
             notices.cautions.extend(run_blocking(move || Ok(engine.push_omissions(&query))).await?);
         }
     }
-    Ok(notices)
+    Ok((notices, permit))
 }
 
 /// Returns the notice for a statement that has started a persistent query. It is a single message,

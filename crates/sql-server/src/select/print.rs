@@ -21,6 +21,7 @@ use tokio::sync::mpsc;
 use super::backlog::Backlog;
 use super::{QUEUE_CAPACITY, Registration, partitions_of, push_queries_max};
 use crate::error::{ApiError, BAD_REQUEST};
+use crate::rights::{self, Action, Rights, revocation};
 use crate::server::Server;
 use crate::statements::Session;
 use format::{Data, Format};
@@ -58,7 +59,10 @@ pub(crate) async fn run(
     statement: &str,
     session: &Session,
 ) -> Result<PrintedTopic, ApiError> {
-    let topics = server.topics().await?;
+    let rights = Rights::of(server, session)?;
+    let action = Action::ReadTopic(&print.topic);
+    rights::authorize(server, session, &server.metastore().engine, action).await?;
+    let topics = super::described_topics(server, session).await?;
     if !topics.contains_key(&print.topic) {
         let suggestion = nearest(&print.topic, topics.keys().map(String::as_str));
         let hint = suggestion
@@ -92,11 +96,15 @@ pub(crate) async fn run(
         consumer.seek_in_topic(&partition, topic_id.unwrap_or_default(), offset)?;
     }
     let id = format!("print_{}", server.next_query_number());
-    let description = super::ClientQueryDescription::new(id, statement);
+    let description = super::ClientQueryDescription::new(id, statement, session);
     let registration = server.client_queries.register(description, push_queries_max(server))?;
     let (sender, lines) = mpsc::channel(QUEUE_CAPACITY);
     let printer = Printer::new(&server.metastore().engine, &print.topic);
     tokio::spawn(print_records(consumer, print.clone(), printer, sender, registration));
+    let lines = match rights {
+        Some(rights) => revocation::guard_lines(rights, &print.topic, lines),
+        None => lines,
+    };
     Ok(PrintedTopic { lines })
 }
 

@@ -82,7 +82,7 @@ pub(super) async fn run(
         columns: query.columns.clone(),
         sources,
         topology: query.topology.describe().to_string(),
-        ..ClientQueryDescription::new(id.clone(), statement)
+        ..ClientQueryDescription::new(id.clone(), statement, &session)
     };
     let inputs = Inputs::open(server, &query.topics, &query.config).await?;
     let counts = inputs.partition_counts();

@@ -10,6 +10,8 @@ use tokio::sync::watch;
 
 use crate::drop_counters::{CounterGuard, DropCounters};
 use crate::error::{ApiError, TOO_MANY_QUERIES};
+use crate::rights::Rights;
+use crate::statements::Session;
 
 /// Prefixes of the IDs of client queries, in uppercase.
 const ID_PREFIXES: [&str; 4] = ["TRANSIENT_", "SCALABLE_PUSH_QUERY_", "QUERY_", "PRINT_"];
@@ -25,11 +27,14 @@ pub(crate) struct ClientQueryDescription {
     pub sources: Vec<String>,
     pub topology: String,
     pub is_standard: bool,
+    /// The principal that started the query.
+    pub owner: String,
 }
 
 impl ClientQueryDescription {
-    pub fn new(id: String, statement: &str) -> Self {
-        Self { id, statement: format!("{statement};"), ..Self::default() }
+    pub fn new(id: String, statement: &str, session: &Session) -> Self {
+        let owner = session.caller.principal.clone();
+        Self { id, statement: format!("{statement};"), owner, ..Self::default() }
     }
 }
 
@@ -95,10 +100,13 @@ impl ClientQueries {
         self.entries.lock().values().map(|entry| entry.description.clone()).collect()
     }
 
-    /// Stops a query. Returns false if no query has this ID.
-    pub fn cancel(&self, id: &str) -> bool {
-        let entry = self.entries.lock().remove(&id.to_uppercase());
-        entry.is_some_and(|entry| entry.cancel.send(true).is_ok())
+    /// Stops a query. Returns false if no query that the caller may manage has this ID.
+    pub fn cancel(&self, id: &str, rights: Option<&Rights>) -> bool {
+        let key = id.to_uppercase();
+        let mut entries = self.entries.lock();
+        let owner = entries.get(&key).map(|entry| &entry.description.owner[..]);
+        rights.is_none_or(|rights| rights.may_manage(owner))
+            && entries.remove(&key).is_some_and(|entry| entry.cancel.send(true).is_ok())
     }
 
     pub fn cancel_all(&self) {

@@ -104,7 +104,7 @@ pub(super) async fn run(
         engine.catalog.expand_views(&query).sources().map(str::to_owned).collect();
     let plan = move || engine.standard_query(&query).map_err(|error| error.message);
     let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
-    let views = AwaitedViews::new(server, sources.iter().map(String::as_str));
+    let views = AwaitedViews::new(server, session, sources.iter().map(String::as_str));
     let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
     let start = if pending.is_some() && (is_subscription || !is_push) {
         Start::AfterCatchUp { views, is_push }
@@ -119,7 +119,7 @@ pub(super) async fn run(
         sources,
         topology: query.explanation.clone(),
         is_standard: true,
-        ..ClientQueryDescription::new(id.clone(), statement)
+        ..ClientQueryDescription::new(id.clone(), statement, session)
     };
     let registration = server.client_queries.register(description, push_queries_max(server))?;
     let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);

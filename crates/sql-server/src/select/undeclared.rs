@@ -14,6 +14,7 @@ use ottla_sql::engine::{TopicFilter, TopicSize};
 use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
 
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::rights::{self, Action, Rights};
 use crate::server::Server;
 use crate::statements::{Session, check_readable};
 
@@ -33,7 +34,7 @@ pub(crate) async fn infer_sources(
     if undeclared.is_empty() || !session.allows_standard(server) {
         return Ok(Vec::new());
     }
-    let topics = visible_topics(server).await?;
+    let topics = visible_topics(server, session).await?;
     let mut engine = metastore.engine.clone();
     session.apply_to(&mut engine);
     let mut sources = Vec::new();
@@ -41,6 +42,7 @@ pub(crate) async fn infer_sources(
         let found = find_topic(name, topics.keys().map(String::as_str))
             .map_err(|error| ApiError::new(BAD_REQUEST, error.message))?;
         let Some(topic) = found else { continue };
+        rights::authorize(server, session, &engine, Action::ReadTopic(topic)).await?;
         check_readable(server, topic).await?;
         let description = TopicDescription {
             name: topic.to_owned(),
@@ -53,13 +55,26 @@ pub(crate) async fn infer_sources(
     Ok(sources)
 }
 
-/// Returns the topics that are not hidden.
+/// Returns the topics that the caller may describe.
+pub(super) async fn described_topics(
+    server: &Server,
+    session: &Session,
+) -> Result<BTreeMap<String, TopicSize>, ApiError> {
+    let mut topics = server.topics().await?;
+    if let Some(rights) = Rights::of(server, session)? {
+        topics.retain(|topic, _| rights.may_see(topic));
+    }
+    Ok(topics)
+}
+
+/// Returns the topics that the caller may describe and that are not hidden.
 pub(crate) async fn visible_topics(
     server: &Server,
+    session: &Session,
 ) -> Result<BTreeMap<String, TopicSize>, ApiError> {
     let hidden = TopicFilter::hidden(&server.config.settings)
         .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
-    let mut topics = server.topics().await?;
+    let mut topics = described_topics(server, session).await?;
     topics.retain(|topic, _| !hidden.contains(topic) && !is_internal(topic));
     Ok(topics)
 }

@@ -4,23 +4,42 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ScanProgress;
+use crate::rights::{Rights, Scope};
 use crate::server::Server;
+use crate::statements::Session;
 use crate::views::{CatchUp, RunningView, with_inputs};
 
 /// How often a waiting query checks whether a view has been paused or has failed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const HIDDEN_CAUSE: &str = "The cause is shown to users who may read the sources of the view.";
 
 /// The materialized views that a query reads.
-pub(super) struct AwaitedViews(Vec<String>);
+pub(super) struct AwaitedViews {
+    names: Vec<String>,
+    /// Whether the caller may see the problems of all of these views.
+    shows_causes: bool,
+}
 
 impl AwaitedViews {
-    pub fn new<'n>(server: &Server, names: impl IntoIterator<Item = &'n str>) -> Self {
-        Self(with_inputs(server, names))
+    pub fn new<'n>(
+        server: &Server,
+        session: &Session,
+        names: impl IntoIterator<Item = &'n str>,
+    ) -> Self {
+        let names = with_inputs(server, names);
+        let may_see_causes = |rights: Rights| {
+            let metastore = server.metastore();
+            let scope = Scope::new(&rights, &metastore.engine);
+            names.iter().all(|name| scope.may_see_statement(&metastore, name))
+        };
+        let shows_causes = names.is_empty()
+            || Rights::of(server, session).is_ok_and(|rights| rights.is_none_or(may_see_causes));
+        Self { names, shows_causes }
     }
 
     /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
     pub fn pending(&self, server: &Server) -> Result<Option<RunningView>, String> {
-        let mut views = self.0.iter().filter_map(|name| RunningView::find(server, name));
+        let mut views = self.names.iter().filter_map(|name| RunningView::find(server, name));
         let Some(view) = views.find(|view| !view.has_caught_up()) else { return Ok(None) };
         if *view.query.view.catch_up.borrow() == CatchUp::Unknown {
             return Ok(Some(view));
@@ -28,6 +47,9 @@ impl AwaitedViews {
         let inputs = with_inputs(server, [&view.name[..]]);
         for input in inputs.iter().filter_map(|name| RunningView::find(server, name)) {
             if let Some(obstacle) = obstacle(&input) {
+                if !self.shows_causes {
+                    return Err(format!("A view has not processed its input yet. {HIDDEN_CAUSE}"));
+                }
                 return Err(format!(
                     "The view {} has not processed the records that existed when it was created. \
                      {obstacle}",
@@ -56,7 +78,7 @@ impl AwaitedViews {
     /// Returns a warning for each view whose rows may differ from the result of its query.
     pub async fn warnings(&self, server: &Server) -> Vec<String> {
         let mut warnings = Vec::new();
-        for name in &self.0 {
+        for name in &self.names {
             let Some(view) = RunningView::find(server, name) else {
                 warnings.push(format!(
                     "The query of the view {name} was terminated, so its rows are not up to date."
@@ -68,6 +90,9 @@ impl AwaitedViews {
             }
             let obstacle = obstacle(&view).filter(|_| view.has_caught_up());
             warnings.extend(obstacle.map(|text| format!("The rows may not be up to date. {text}")));
+        }
+        if !self.shows_causes && !warnings.is_empty() {
+            return vec![format!("The rows may be incomplete or out of date. {HIDDEN_CAUSE}")];
         }
         warnings
     }

@@ -310,7 +310,7 @@ pub(super) async fn explain(
     let inputs = undeclared::persistent_inputs([&explained.statement]);
     let mut owned_session = session.clone();
     let notices = match &explained.statement {
-        Statement::Select(query) => notices::prepare(server, query, &mut owned_session).await?,
+        Statement::Select(query) => notices::prepare(server, query, &mut owned_session).await?.0,
         _ => Notices::default(),
     };
     let topics = server.topics().await?;

@@ -25,6 +25,7 @@ use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
 use crate::persistent::find_leftovers;
+use crate::rights::{self, Action};
 use crate::select::notices::{self, Notices};
 use crate::server::{Server, VOID};
 
@@ -73,6 +74,10 @@ pub(super) async fn build_command(
         engine.set_command_offset(usize::try_from(after).unwrap_or(usize::MAX));
     }
     session.apply_to(&mut engine);
+    // Another statement may have given a name a new meaning, so check the catalog of the plan.
+    rights::authorize(server, session, &engine, Action::Command(command))
+        .await
+        .map_err(|error| error.in_statement(command.text()))?;
     let mut plan = StatementPlan::default();
     let mut topics = BTreeMap::new();
     if let Parsed::Statement(parsed) = command {
@@ -212,6 +217,10 @@ async fn write(
         }
         before = server.metastore();
         written = build_command(server, command, session, dry_run_engine).await?;
+        if !Arc::ptr_eq(&before, &server.metastore()) {
+            // The topic to delete must come from the catalog for which the command was built.
+            continue;
+        }
         offset = log.append(&written).await?;
         outcome = server.wait_until_applied(offset, timeout).await;
         match &outcome {
@@ -285,7 +294,7 @@ pub(super) fn is_queued(entity: &Json) -> bool {
 }
 
 /// Returns the stream, table or view whose topic the statement deletes.
-pub(super) fn topic_to_delete(statement: &Statement, engine: &Engine) -> Option<Arc<Source>> {
+pub(crate) fn topic_to_delete(statement: &Statement, engine: &Engine) -> Option<Arc<Source>> {
     let source = engine.catalog.sources.get(statement.source()?).cloned();
     match statement {
         Statement::Drop { deletes_topic: true, .. } => source,

@@ -49,7 +49,7 @@ pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     let to_error = |error: ApiError| StartError::new(reason(), error.message);
     let mut run = FileRun {
         server,
-        session: Session::default(),
+        session: Session::for_server(),
         memory: ColumnMemory::new(server),
         inferred: BTreeMap::new(),
     };

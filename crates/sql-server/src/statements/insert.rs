@@ -15,6 +15,7 @@ use ottla_sql::parser::syntax::{Expr, Statement};
 use super::connectors::warning;
 use super::{Session, is_session_statement};
 use crate::error::{ApiError, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
+use crate::rights::{Action, Rights, Scope};
 use crate::server::{Metastore, Server};
 
 /// Maximum number of unacknowledged records.
@@ -89,6 +90,17 @@ pub(crate) fn effective_settings(metastore: &Metastore, session: &Session) -> Se
     settings
 }
 
+/// Rejects a target that the caller may not write. The records must be built from the same `metastore`.
+pub(crate) fn authorize(
+    server: &Server,
+    session: &Session,
+    metastore: &Metastore,
+    target: &str,
+) -> Result<(), ApiError> {
+    let Some(rights) = Rights::of(server, session)? else { return Ok(()) };
+    Scope::new(&rights, &metastore.engine).check(Action::Insert(target))
+}
+
 /// Executes a request's inserts, and returns the first warning. All records are built before the
 /// first is produced.
 pub(super) async fn run(
@@ -110,6 +122,8 @@ pub(super) async fn run(
                 settings = effective_settings(&metastore, &session);
                 continue;
             };
+            authorize(&owned_server, &session, &metastore, target)
+                .map_err(|error| error.in_statement(&parsed.text))?;
             let rejection = |message: &str| ApiError::for_statement(message, &parsed.text);
             let text: Arc<str> = parsed.text.as_str().into();
             for values in rows {
@@ -157,6 +171,9 @@ pub(crate) async fn write_rows(
         return InsertOutcome { failure, ..InsertOutcome::default() };
     }
     let metastore = server.metastore();
+    if let Err(error) = authorize(server, session, &metastore, target) {
+        return InsertOutcome { failure: Some((0, error)), ..InsertOutcome::default() };
+    }
     let settings = effective_settings(&metastore, session);
     let target = target.to_owned();
     let columns = columns.to_vec();

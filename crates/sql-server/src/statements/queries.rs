@@ -20,11 +20,14 @@ use crate::error::ApiError;
 use crate::http::cluster::hosts;
 use crate::json::{field, number, object, strings, text};
 use crate::persistent::QueryHandle;
+use crate::rights::Rights;
 use crate::select::{ClientQueries, ClientQueryDescription};
 use crate::server::Server;
 
 /// ksqlDB's type for all queries that return rows to a client.
 const PUSH: &str = "PUSH";
+/// The field that names a push query's caller, if ACLs apply to callers.
+const OWNER: &str = "principal";
 const RUNNING: &str = "RUNNING";
 /// Timeout for another server's response. It is short, because operators list the queries during
 /// outages.
@@ -51,7 +54,7 @@ pub(super) async fn show(server: &Server, session: &Session, is_extended: bool) 
 }
 
 /// Returns true if `id` can only refer to a push query.
-pub(super) fn is_push_id(engine: &Engine, id: &str) -> bool {
+pub(crate) fn is_push_id(engine: &Engine, id: &str) -> bool {
     ClientQueries::is_possible_id(id) && !engine.running.contains_key(id)
 }
 
@@ -73,7 +76,7 @@ pub(super) async fn terminate_push(
     id: &str,
     statement: &str,
 ) -> Result<Json, ApiError> {
-    if !server.client_queries.cancel(id)
+    if !server.client_queries.cancel(id, Rights::of(server, session)?.as_ref())
         && let Some(host) = find_push(server, session, id, statement).await?.host
     {
         forward(server, session, &host, &format!("TERMINATE {};", quoted(id))).await.map_err(
@@ -106,7 +109,8 @@ async fn find_push(
     found.ok_or_else(|| ApiError::for_statement(format!("Unknown queryId: {id}"), statement))
 }
 
-/// Returns the persistent queries, followed by the push queries of all reachable servers.
+/// Returns the persistent queries, followed by the push queries of all reachable servers that the
+/// caller may manage.
 async fn all(server: &Server, session: &Session, is_extended: bool) -> Vec<ListedQuery> {
     let remote = on_other_servers(server, session, is_extended).await;
     let persistent = |query: &QueryHandle| {
@@ -117,12 +121,26 @@ async fn all(server: &Server, session: &Session, is_extended: bool) -> Vec<Liste
         }
     };
     let push = |query: &ClientQueryDescription| {
-        if is_extended { push_description(server, query) } else { push_entry(query) }
+        let mut entry =
+            if is_extended { push_description(server, query) } else { push_entry(query) };
+        if let Json::Object(members) = &mut entry
+            && server.acls.are_enforced()
+        {
+            members.push((OWNER.to_owned(), text(&query.owner)));
+        }
+        entry
     };
     let mut local: Vec<_> = server.queries().iter().map(|query| persistent(query)).collect();
     local.extend(server.client_queries.descriptions().iter().map(push));
     let local = local.into_iter().map(|json| ListedQuery { json, host: None });
-    local.chain(remote.into_iter().filter(|query| is_push(&query.json))).collect()
+    let rights = Rights::of(server, session);
+    let is_listed = |query: &ListedQuery| match &rights {
+        _ if !is_push(&query.json) => query.host.is_none(),
+        Ok(Some(rights)) => rights.may_manage(query.json.get(OWNER).and_then(Json::as_str)),
+        Ok(None) => true,
+        Err(_) => false,
+    };
+    local.chain(remote).filter(is_listed).collect()
 }
 
 /// Returns the other servers' descriptions of their queries, if any query is selected.

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use axum::http::HeaderValue;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_audit::{Caller, Effects};
+use ottla_http_server::{Login, RequestInfo};
 use ottla_sql::Engine;
 use ottla_sql::engine::{columns_from_json, columns_to_json};
 use ottla_sql::expression::{Settings, is_enabled};
@@ -47,8 +48,10 @@ pub(crate) struct Session {
     pub partitions: Option<BTreeSet<i32>>,
     /// The request's `Authorization` header, which is forwarded to other servers.
     pub authorization: Option<HeaderValue>,
-    /// The sender of statements that may make changes, for the audit log.
+    /// The sender of the statements, whose ACLs apply to them.
     pub caller: Caller,
+    /// Whether the statements are the server's own, and therefore have no caller to check.
+    pub has_server_rights: bool,
     /// The effects of the statement that is running, for the audit log.
     pub effects: Effects,
     /// The topics that the running `SELECT` reads without a declaration.
@@ -95,14 +98,32 @@ fn text(value: &Json) -> String {
 }
 
 impl Session {
-    /// Reads a session from a request body. `properties` is the field that holds the settings,
+    /// Creates the session for the server's own statements, such as those of a queries file.
+    pub fn for_server() -> Self {
+        Self { has_server_rights: true, ..Self::default() }
+    }
+
+    /// Creates the session of an authenticated client.
+    pub fn for_login(Login { caller, authorization }: Login) -> Self {
+        Self { caller, authorization, ..Self::default() }
+    }
+
+    /// Creates the session of a request that has passed authentication.
+    pub fn for_request<'r>(config: &SqlConfig, request: impl Into<RequestInfo<'r>>) -> Self {
+        let request = request.into();
+        let authorization = request.headers.get(AUTHORIZATION).cloned();
+        Self::for_login(Login { caller: config.http.caller(request), authorization })
+    }
+
+    /// Adds the contents of a request body. `properties` is the field that holds the settings,
     /// which are validated against `config`.
-    pub fn from_request(
+    pub fn with_body(
+        self,
         body: &Json,
         properties: &str,
         config: &SqlConfig,
     ) -> Result<Self, ApiError> {
-        let mut session = Self::default();
+        let mut session = self;
         for (key, value) in body.get(properties).map_or(&[][..], Json::members) {
             if *value != Json::Null {
                 let value = text(value);
@@ -144,11 +165,6 @@ impl Session {
             ("columns", columns_to_json(&columns)),
             ("values", Json::String(STANDARD.encode(write_row(&values)))),
         ])
-    }
-
-    /// Adds the request's credentials to the session.
-    pub fn with_credentials(self, headers: &HeaderMap) -> Self {
-        Self { authorization: headers.get(AUTHORIZATION).cloned(), ..self }
     }
 
     fn set(&mut self, key: &str, value: &str) {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_security::acl::{Operation, ResourceType};
 use ottla_settings::{is_secret, without_logins};
 use ottla_sql::catalog::Source;
 use ottla_sql::engine::TopicFilter;
@@ -14,6 +15,7 @@ use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{number, object, schema, strings, text};
 use crate::overrides::OverridePolicy;
 use crate::persistent::QueryHandle;
+use crate::rights::Rights;
 use crate::server::Server;
 
 pub(super) async fn run(
@@ -22,6 +24,10 @@ pub(super) async fn run(
     session: &Session,
 ) -> Result<Json, ApiError> {
     let metastore = server.metastore();
+    let rights = Rights::of(server, session)?;
+    // The response is filtered later, but the description of a hidden source could fail the statement.
+    let is_visible =
+        |source: &Source| rights.as_ref().is_none_or(|rights| rights.may_see(&source.format.topic));
     Ok(match request {
         Request::Sources { kind, is_described, is_extended } => {
             let sources = metastore.engine.catalog.sources.values();
@@ -29,7 +35,7 @@ pub(super) async fn run(
             if *is_described || *is_extended {
                 let remote = queries::for_statistics(server, session, |_| *is_extended).await;
                 let mut described = Vec::new();
-                for source in all {
+                for source in all.filter(|source| is_visible(source)) {
                     described
                         .push(describe::description(server, source, *is_extended, &remote).await?);
                 }
@@ -44,7 +50,8 @@ pub(super) async fn run(
             let hidden = TopicFilter::hidden(&server.config.settings)
                 .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
             let is_shown = |name: &str| *shows_internal || !hidden.contains(name);
-            let groups = if *is_extended { consumers(server).await? } else { Vec::new() };
+            let groups =
+                if *is_extended { consumers(server, rights.as_ref()).await? } else { Vec::new() };
             let topic = |(name, size): (&String, &ottla_sql::engine::TopicSize)| {
                 let replicas = (0..size.partitions).map(|_| number(size.replicas)).collect();
                 let mut members = vec![
@@ -135,10 +142,19 @@ pub(super) fn query_entry(server: &Server, running: &QueryHandle) -> Json {
 
 /// Returns an entry for each topic that each group has offsets for. The member count is always
 /// reported as 1.
-async fn consumers(server: &Server) -> Result<Vec<(String, usize)>, ApiError> {
+async fn consumers(
+    server: &Server,
+    rights: Option<&Rights>,
+) -> Result<Vec<(String, usize)>, ApiError> {
     let (groups, _) = server.admin.list_groups(&Default::default()).await?;
     let mut reading = Vec::new();
     for group in groups {
+        let may_see = |rights: &Rights| {
+            rights.allows(Operation::Describe, ResourceType::Group, &group.group_id)
+        };
+        if !rights.is_none_or(may_see) {
+            continue;
+        }
         let offsets = server.admin.list_group_offsets(&group.group_id, None).await;
         let mut topics: Vec<String> = offsets
             .into_iter()

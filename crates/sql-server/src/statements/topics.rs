@@ -16,7 +16,7 @@ use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
 use ottla_state_topic::REPLICAS;
 
 use super::Session;
-use crate::error::{ApiError, BAD_STATEMENT};
+use crate::error::{ApiError, BAD_STATEMENT, FORBIDDEN_TOPIC};
 use crate::server::Server;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -68,7 +68,7 @@ pub(super) async fn ensure_topic(
     let replaced = engine.catalog.sources.get(&source.name).filter(|_| server.log.is_some());
     let size = match (existing.get(topic), replaced) {
         (Some(size), None) if source.view.is_some() && !has_run(plan, &existing) => {
-            views::adopt(server, source, properties).await.map(|()| *size)
+            views::adopt(server, session, source, properties).await.map(|()| *size)
         }
         (Some(size), None) => Ok(*size),
         (Some(size), Some(replaced))
@@ -97,9 +97,9 @@ pub(super) async fn ensure_topic(
             create_topic(server, &parsed.statement, request, input, &session.effects).await
         }
     };
-    let size = size.map_err(|error| ApiError {
-        code: BAD_STATEMENT,
-        ..ApiError::for_statement(error.message, &parsed.text)
+    let size = size.map_err(|error| match error.code {
+        FORBIDDEN_TOPIC => error.in_statement(&parsed.text),
+        _ => ApiError::for_statement(error.message, &parsed.text),
     })?;
     Ok(EnsuredTopic { size, is_new: !existing.contains_key(topic) })
 }

@@ -6,10 +6,13 @@ use super::statement_plan::KSQL_OUTPUT_TOPIC_NAME_PREFIX;
 use super::{Engine, uppercase_name};
 use crate::catalog::{KeyWindow, Source, TopicFormat, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
-use crate::expression::TypedExpr;
+use crate::expression::{Settings, TypedExpr};
 use crate::formats::{Format, FormatKind, NULLABLE, SCHEMA_ID, support};
 use crate::functions::signature::widens;
-use crate::parser::syntax::{CreateAs, Query, SourceKind, WindowKind};
+use crate::parser::property;
+use crate::parser::syntax::{
+    CreateAs, CreateView, Properties, Query, SourceKind, Statement, WindowKind,
+};
 use crate::plan::PlannedQuery;
 use crate::rules::Rules;
 use crate::standard::{Node, Operation, Plan, Scalar};
@@ -25,7 +28,52 @@ pub(super) struct SinkDefaults<'a> {
     pub first: &'a Source,
 }
 
+fn named_topic(properties: &Properties) -> Option<String> {
+    property(properties, "KAFKA_TOPIC").map(ToString::to_string)
+}
+
 impl Engine {
+    /// Returns the topic that a statement declares or lets its query write, without planning the
+    /// statement. `overrides` take precedence over the engine's settings.
+    pub fn created_topic(
+        &self,
+        statement: &Statement,
+        overrides: Option<&Settings>,
+    ) -> Option<String> {
+        match statement {
+            Statement::Create(create) => named_topic(&create.properties),
+            Statement::CreateAs(create) => {
+                Some(self.sink_topic(&create.name, &create.properties, overrides))
+            }
+            Statement::CreateView(create) if create.is_materialized => {
+                Some(self.view_topic(create, overrides))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the topic of a materialized view. A replacement keeps its predecessor's by default.
+    pub(super) fn view_topic(&self, create: &CreateView, overrides: Option<&Settings>) -> String {
+        match self.catalog.sources.get(&create.name) {
+            Some(replaced) if create.or_replace && named_topic(&create.properties).is_none() => {
+                replaced.format.topic.clone()
+            }
+            _ => self.sink_topic(&create.name, &create.properties, overrides),
+        }
+    }
+
+    fn sink_topic(
+        &self,
+        name: &str,
+        properties: &Properties,
+        overrides: Option<&Settings>,
+    ) -> String {
+        let mut settings = overrides.into_iter().chain([&self.settings]);
+        let prefix = settings.find_map(|settings| settings.get(KSQL_OUTPUT_TOPIC_NAME_PREFIX));
+        named_topic(properties)
+            .unwrap_or_else(|| format!("{}{name}", prefix.map_or("", String::as_str)))
+    }
+
     /// Returns the sink of a ksqlDB query.
     pub(super) fn ksqldb_sink(
         &self,
@@ -157,11 +205,8 @@ impl Engine {
         let values = columns.iter().filter(|column| column.role == ColumnRole::Value).count();
         let is_value_unwrapped =
             self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
-        let prefix = self.setting(KSQL_OUTPUT_TOPIC_NAME_PREFIX).unwrap_or_default();
-        let topic =
-            with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
         let mut format = TopicFormat {
-            topic,
+            topic: self.sink_topic(&create.name, &create.properties, None),
             is_key_unwrapped: is_key_unwrapped(&key),
             key,
             value,

@@ -9,7 +9,7 @@ use futures_core::future::BoxFuture;
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
 use ottla_registry_server::RegistryServer;
-use ottla_sql_server::keys::POSTGRES_LISTENER;
+use ottla_sql_server::keys::{POSTGRES_LISTENER, RUN_AS};
 use ottla_test_cluster::{ReservedPort, Services};
 use ottla_web_console::ConsoleServer;
 
@@ -116,6 +116,8 @@ impl TestServices {
                 ("listeners", url),
                 ("bootstrap.servers", bootstrap_servers),
                 (POSTGRES_LISTENER, &self.ports[&ServiceName::Postgres].address().to_string()),
+                // The server and its callers are both anonymous, which is a super user here.
+                (RUN_AS, "server"),
                 ("ksql.streams.state.dir", &directory.display().to_string()),
             ]);
             let registry = registry_url.clone();

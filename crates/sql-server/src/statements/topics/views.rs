@@ -6,13 +6,16 @@ use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, ConfigSource,
     DescribeConfigsOptions,
 };
+use ottla_security::acl::Operation;
 use ottla_sql::catalog::Source;
 use ottla_sql::parser::syntax::{Properties, SourceKind};
 use ottla_sql::parser::{property, quoted};
 
 use super::{CLEANUP_POLICY, RETENTION};
 use crate::error::{ApiError, BAD_STATEMENT};
+use crate::rights::Rights;
 use crate::server::Server;
+use crate::statements::Session;
 use crate::views::{RunningView, lost_records, offsets};
 
 /// A reader of the topic may be down for a week without missing a deletion.
@@ -44,6 +47,7 @@ pub(super) fn configs(view: &Source, properties: &Properties) -> BTreeMap<String
 /// Rejects an existing topic that has records, and gives an empty one the settings that it lacks.
 pub(super) async fn adopt(
     server: &Server,
+    session: &Session,
     view: &Source,
     properties: &Properties,
 ) -> Result<(), ApiError> {
@@ -74,6 +78,10 @@ pub(super) async fn adopt(
     }
     if configs.is_empty() {
         return Ok(());
+    }
+    // Only the topic's current settings show whether the statement needs this right.
+    if let Some(rights) = Rights::of(server, session)? {
+        rights.require(Operation::AlterConfigs, topic)?;
     }
     let changes =
         configs.into_iter().map(|(key, value)| (key, AlterConfigOp::Set(value))).collect();

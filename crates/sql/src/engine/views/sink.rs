@@ -55,11 +55,7 @@ impl Engine {
         };
         let mut sink = self.sink(&clause, defaults, id)?;
         let replaced = self.catalog.sources.get(&create.name);
-        if let Some(replaced) = replaced
-            && property(&create.properties, "KAFKA_TOPIC").is_none()
-        {
-            sink.format.topic.clone_from(&replaced.format.topic);
-        }
+        sink.format.topic = self.view_topic(create, None);
         // A key that is wrapped can be NULL.
         sink.format.is_key_unwrapped = sink.format.key.kind.is_always_unwrapped();
         sink.format.is_value_unwrapped = false;
