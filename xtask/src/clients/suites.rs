@@ -145,6 +145,12 @@ fn system_tests() -> Vec<TestSuite> {
             .env(ROUNDS, 200),
         TestSuite::tests("standard-sql", 20.0, "--test system sql_queries::standard::")
             .env(ROUNDS, 300),
+        TestSuite::tests(
+            "sql-rights",
+            8.0,
+            "--test system sql_rights::generated -- --include-ignored",
+        )
+        .env(ROUNDS, 10),
         TestSuite::tests("flink-sql", 6.0, "--lib expected_rows_equal_flinks -- --ignored"),
         TestSuite::tests("restart-scenarios", 7.0, "--test scenarios").env(MINUTES, 5),
         TestSuite::tests("storage-combinations", 3.0, "--test system diskless::combinations")

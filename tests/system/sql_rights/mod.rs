@@ -1,0 +1,119 @@
+//! SQL statements act with the ACLs of their caller, through every interface.
+
+mod cases;
+mod deployment;
+mod generated;
+mod interfaces;
+mod oracle;
+
+use std::fs;
+
+use ottla_client::admin::{AclOperation, ResourceType};
+
+use crate::console::browser::with_logins;
+use crate::harness::node::Setup;
+use crate::harness::service::Service;
+use crate::harness::wait::{until, until_true};
+use deployment::{Deployment, Kind, allow, kafka_login};
+use interfaces::Interface;
+
+#[test]
+fn standalone_server_needs_to_describe_the_acls_and_applies_its_own_super_users() {
+    let setup = with_logins(Setup::new());
+    let _node = setup.start();
+    let admin = crate::console::browser::tools_for(&setup, "admin");
+    let grant = |arguments: &str| {
+        let arguments = format!("--add --allow-principal {arguments}");
+        admin.run("acls", &arguments.split(' ').collect::<Vec<_>>()).expect("the ACL is created");
+    };
+    grant("User:bob --operation All --topic * --group * --transactional-id *");
+    admin.create_topic("payroll").expect("the topic is created");
+    let start = |settings: &str| {
+        let address = std::net::SocketAddrV4::new(*setup.address().ip(), 8088);
+        let settings = format!(
+            "bootstrap.servers={}\nksql.streams.state.dir=state\n{}{settings}",
+            setup.address(),
+            kafka_login("bob")
+        );
+        let mut server = Service::sql(&setup.directory().join("sql"), address, &settings);
+        server.start();
+        server
+    };
+    let sees_payroll =
+        |server: &Service| server.run("SHOW TOPICS;").map(|topics| topics.contains("payroll"));
+
+    let server = start("");
+    let error = sees_payroll(&server).expect_err("the ACLs cannot be read");
+    assert!(error.contains("needs Describe on the cluster"), "{error}");
+    drop(server);
+    assert_eq!(sees_payroll(&start("ottla.sql.run.as=server\n")), Ok(true));
+
+    let server = start("");
+    grant("User:bob --operation Describe --cluster");
+    assert!(!until("the ACLs are read", || sees_payroll(&server).ok()));
+    let error = server.run("PRINT payroll;").expect_err("an anonymous caller has no rights");
+    assert!(error.contains("User:ANONYMOUS") && error.contains("ottla.sql.run.as"), "{error}");
+    grant("User:ANONYMOUS --operation Describe --topic payroll");
+    until_true("the grant applies", || sees_payroll(&server) == Ok(true));
+    drop(server);
+
+    let assertion = "ASSERT NOT EXISTS TOPIC bonuses;";
+    start("super.users=User:ANONYMOUS\n").run(assertion).expect("a super user needs no ACL");
+}
+
+#[test]
+fn server_does_not_lend_its_credentials_to_remote_callers() {
+    let setup = Setup::new();
+    let file = setup.directory().join("sql.properties");
+    let common = format!("bootstrap.servers={}\n{}", setup.address(), kafka_login("bob"));
+    let local = format!("listeners=http://{}:8088", setup.address().ip());
+    // The server exits before it binds an address.
+    for listeners in [
+        "listeners=http://0.0.0.0:0".to_owned(),
+        format!("{local}\nottla.sql.postgres.listener=0.0.0.0:0"),
+    ] {
+        fs::write(&file, format!("{common}{listeners}\n")).expect("the directory is writable");
+        let output = setup.command().arg("sql-server").arg(&file).output().expect("a process");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && errors.contains("ottla.sql.run.as=server"), "{errors}");
+    }
+}
+
+#[test]
+fn errors_and_the_processing_log_show_nothing_of_a_hidden_topic() {
+    let sql = Deployment::start(Kind::Embedded);
+    sql.create_topic("salaries", r#"{"amount":"confidential"}"#);
+    sql.create_topic("prices", r#"{"amount":1}"#);
+    sql.as_admin(
+        "CREATE STREAM salaries (amount INT) WITH (KAFKA_TOPIC='salaries', VALUE_FORMAT='JSON');
+         CREATE STREAM prices (amount INT) WITH (KAFKA_TOPIC='prices', VALUE_FORMAT='JSON');
+         CREATE VIEW margins AS SELECT amount FROM prices UNION ALL SELECT amount FROM salaries;",
+    );
+    let log = "default_ksql_processing_log";
+    let read = |topic| allow("alice", AclOperation::Read, ResourceType::Topic, topic);
+    sql.set_acls(vec![read("prices"), read(log)]);
+    let error_of = |statement: &str| {
+        let response = sql.run(Interface::Http, "alice", statement);
+        assert!(!response.is_ok, "{statement}: {}", response.text);
+        response.text
+    };
+    for statement in ["SELECT * FROM salarie;", "DESCRIBE margin;", "DROP STREAM prices;"] {
+        let error = error_of(statement).to_lowercase();
+        assert!(!error.contains("salaries") && !error.contains("margins"), "{error}");
+    }
+    let hidden = error_of("SELECT * FROM salaries;").replace("alaries", "").replace("ALARIES", "");
+    let missing = error_of("SELECT * FROM sxxxxxxx;").replace("xxxxxxx", "").replace("XXXXXXX", "");
+    assert_eq!(hidden, missing);
+    assert!(error_of("SELECT * FROM price;").contains("Did you mean PRICES?"));
+
+    sql.as_admin("INSERT INTO salaries WITH (QUERY_ID='raise') SELECT amount FROM prices;");
+    let takeover =
+        error_of("INSERT INTO prices WITH (QUERY_ID='raise') SELECT amount FROM prices;");
+    assert!(takeover.contains("The query RAISE does not exist, or you are not"), "{takeover}");
+
+    assert!(sql.as_admin("SELECT * FROM salaries;").contains("finalMessage"));
+    let print = format!("PRINT {log} FROM BEGINNING LIMIT 1;");
+    let entry = sql.as_admin(&print);
+    assert!(entry.contains("record skipped") && !entry.contains("confidential"), "{entry}");
+    assert!(error_of(&print).contains("Authorization denied to Alter"));
+}
