@@ -11,7 +11,9 @@ use ottla_client::admin::{Acl, AclPermission, PatternType, ResourceType};
 use ottla_sim_support::{SeedGuard, seeds};
 use serde_json::{Value, json};
 
-use super::cases::{self, ALPHA, CATALOG, CLUSTER, Case, NEW, Need, RECORDS, SECRETS, TOPICS};
+use super::cases::{
+    self, ALPHA, CATALOG, CLUSTER, Case, NEW, Need, RECORDS, SECRETS, TOPICS, TOTALS,
+};
 use super::deployment::{Deployment, Kind, allow};
 use super::interfaces::{Client, Interface};
 use super::oracle::rights_of;
@@ -56,6 +58,11 @@ fn run(kind: Kind, rounds: u64) {
             acls.retain(|acl| &*acl.principal == "User:bob");
             acls.push(allow("alice", All, ResourceType::Topic, "*"));
             acls.push(allow("alice", Alter, ResourceType::Cluster, CLUSTER));
+        } else if index == 1 {
+            // `Alter` on the cluster must not stand in for a right on a topic.
+            acls.push(allow("bob", Alter, ResourceType::Cluster, CLUSTER));
+            let all = allow("bob", All, ResourceType::Topic, TOTALS);
+            acls.push(Acl { permission: AclPermission::Deny, ..all });
         }
         println!("seed {}: {:#?}", seed.0, acls.iter().map(Acl::to_string).collect::<Vec<_>>());
         sql.set_acls(acls);

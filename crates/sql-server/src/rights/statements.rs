@@ -232,8 +232,11 @@ impl Scope<'_> {
             }
             return Err(self.rights.denial(Operation::Write, "the topics of all queries"));
         };
+        // Any other ID may be the name of a hidden view, which the server would resolve.
+        if !self.engine.running.contains_key(id) || !self.may_see_query(id) {
+            return Err(self.unknown_query(id));
+        }
         match self.output(id) {
-            _ if !self.may_see_query(id) => Err(self.unknown_query(id)),
             Some(output) => self.rights.require(Operation::Write, &output.format.topic),
             // Only an administrator sees a query without an output.
             None => Ok(()),
