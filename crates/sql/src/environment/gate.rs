@@ -100,7 +100,7 @@ impl TopicGate {
             next_warning_at.store(now + EXPIRY_WARNING_INTERVAL_MS, Ordering::Relaxed);
             let message = format!(
                 "A result in {} is about to expire: its timestamp is {timestamp}, and the topic's \
-                 retention is {retention_ms} ms. To keep such results, raise the topic's retention.ms, \
+                 retention is {retention_ms} ms. To keep such results, set the topic's retention.ms to -1, \
                  or create it with RETENTION_MS=-1.",
                 self.topic
             );

@@ -162,8 +162,9 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
                 pluralize(expiring_records, "record"),
                 duration(deletion.within_ms)
             ),
+            // A higher limit in place of the default can delete records with old timestamps at once.
             next_step: format!(
-                "raise retention.ms of {} until the group has caught up",
+                "set retention.ms=-1 for {} until the group has caught up",
                 partition.topic
             ),
             record: None,
@@ -341,18 +342,19 @@ mod tests {
 
     #[test]
     fn retention_risk_is_reported_if_the_group_cannot_catch_up() {
-        let found = |before_offset| {
+        let facts = |before_offset| {
             let deletion =
                 Deletion { before_offset, within_ms: MINUTE_MS, retention_ms: 4 * MINUTE_MS };
-            lines(&Facts {
+            Facts {
                 deletions: [(TopicPartition::new("t", 0), deletion)].into(),
                 ..reading(20_000, 100.0)
-            })
+            }
         };
-        assert!(found(5000).is_empty());
+        assert!(lines(&facts(5000)).is_empty());
         assert_eq!(
-            found(7000),
+            lines(&facts(7000)),
             ["soon group g reads more slowly than retention deletes: t keeps records for 4 min"]
         );
+        assert!(overtaken_by_retention(&facts(7000))[0].next_step.contains("retention.ms=-1"));
     }
 }
