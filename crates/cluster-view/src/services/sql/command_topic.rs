@@ -29,6 +29,7 @@ pub(crate) struct StoredQuery {
     application_id: Option<String>,
     /// The view, stream or table that the query writes.
     pub(crate) writes: String,
+    is_view: bool,
     is_paused: bool,
 }
 
@@ -52,6 +53,7 @@ impl StoredQuery {
             id: query["id"].as_str()?.to_owned(),
             application_id: query["applicationId"].as_str().map(str::to_owned),
             writes: query["writes"].as_str()?.to_owned(),
+            is_view: false,
             is_paused: query["isPaused"] == true,
         })
     }
@@ -85,14 +87,16 @@ impl StoredCommands {
         for (id, started) in self.commands.into_values() {
             let Some((kind, rest)) = id.split_once('/') else { continue };
             let Some((name, action)) = rest.rsplit_once('/') else { continue };
-            let is_named =
-                |query: &StoredQuery| name == "ALL" || query.id == name || query.writes == name;
+            // A `PAUSE` with the name of a stream or table is stored, but fails.
+            let is_named = |query: &StoredQuery| {
+                name == "ALL" || query.id == name || (query.is_view && query.writes == name)
+            };
             match (kind, action, started) {
                 (_, _, Some(new)) => {
                     // A view's replacement has a new query ID.
                     queries
                         .retain(|old| old.id != new.id && (kind != "view" || old.writes != name));
-                    queries.push(new);
+                    queries.push(StoredQuery { is_view: kind == "view", ..new });
                 }
                 ("view" | "stream" | "table", "drop", _) => queries.retain(|it| it.writes != name),
                 ("terminate", ..) => queries.retain(|query| !is_named(query)),
@@ -145,6 +149,15 @@ mod tests {
         assert_eq!(groups(&records[..2]), ["query_V_1"]);
         assert_eq!(groups(&records[..8]), ["query_INSERT_4"]);
         assert_eq!(groups(&records), ["query_V_1", "query_INSERT_4"]);
+    }
+
+    #[test]
+    fn name_of_a_stream_does_not_pause_its_query() {
+        let records = [
+            ("stream/S/create", start(0, "S_0", "S")),
+            ("pause/S/execute", json!({"after": 1, "plan": {}})),
+        ];
+        assert_eq!(groups(&records), ["query_S_0"]);
     }
 
     #[test]
