@@ -151,8 +151,10 @@ fn acls_wait_until_they_cannot_stop_or_lock_out_a_node() {
 #[test]
 fn stricter_settings_fail_until_each_is_accepted() {
     let source = "transaction.max.timeout.ms=3600000\nlog.retention.hours=1000\n\
-                  group.max.session.timeout.ms=60000\n";
-    let [source, destination] = [source, ""].map(|lines| start_cluster(1, lines, |setup| setup));
+                  group.max.session.timeout.ms=60000\n\
+                  group.share.max.record.lock.duration.ms=600000\n";
+    let [source, destination] = [source, "max.decompressed.message.bytes=100000\n"]
+        .map(|lines| start_cluster(1, lines, |setup| setup));
     let pair = Pair { source, destination };
     let timestamps = [
         ("message.timestamp.type", "LogAppendTime"),
@@ -163,6 +165,8 @@ fn stricter_settings_fail_until_each_is_accepted() {
     pair.create("");
     pair.wait_until_copied("t");
     let stricter = [
+        "group.share.max.record.lock.duration.ms",
+        "max.decompressed.message.bytes",
         "message.timestamp.after.max.ms",
         "message.timestamp.type",
         "retention.ms",
@@ -173,12 +177,13 @@ fn stricter_settings_fail_until_each_is_accepted() {
         .prints("NOTE: Topic 't' has message.timestamp.before.max.ms");
 
     let accept = |names: &str| pair.run(&format!("--verify --mirror m --accept {names}"));
-    let others = stricter[1..].join(",");
-    accept(&format!("{others},other:{}", stricter[0]))
+    let of_topic = "message.timestamp.after.max.ms";
+    let others = Vec::from_iter(stricter.into_iter().filter(|name| *name != of_topic)).join(",");
+    accept(&format!("{others},other:{of_topic}"))
         .failure()
         .prints("UNSAFE: Topic 't' has message.timestamp.after.max.ms=86400000")
         .prints("matches no unsafe difference");
-    accept(&format!("{others} --accept t:{}", stricter[0]))
+    accept(&format!("{others} --accept t:{of_topic}"))
         .success()
         .prints("ACCEPTED: The brokers have transaction.max.timeout.ms=3600000")
         .prints("UNCHECKED: Client quotas");

@@ -16,8 +16,9 @@ const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// The settings for which a higher value, or -1, allows or keeps more.
-const LIMITS: [&str; 6] = [
+const LIMITS: [&str; 7] = [
     "delete.retention.ms",
+    "max.decompressed.message.bytes",
     "max.message.bytes",
     "min.compaction.lag.ms",
     "retention.bytes",

@@ -26,28 +26,34 @@ const BEFORE_MAX_MS: &str = "message.timestamp.before.max.ms";
 const AFTER_MAX_MS: &str = "message.timestamp.after.max.ms";
 
 /// The topic settings whose values a client can notice.
-pub(super) const TOPIC_SETTINGS: [(&str, Stricter); 13] = [
+pub(super) const TOPIC_SETTINGS: [(&str, Stricter); 16] = [
     ("cleanup.policy", Stricter::Other),
     ("compression.type", Stricter::Never),
     ("confluent.key.schema.validation", Stricter::Enabled),
     ("confluent.value.schema.validation", Stricter::Enabled),
     ("delete.retention.ms", Stricter::Lower),
     ("max.compaction.lag.ms", Stricter::Lower),
+    ("max.decompressed.message.bytes", Stricter::Lower),
     ("max.message.bytes", Stricter::Lower),
     (AFTER_MAX_MS, Stricter::Lower),
     (BEFORE_MAX_MS, Stricter::Lower),
     ("message.timestamp.type", Stricter::Other),
     ("min.compaction.lag.ms", Stricter::Lower),
+    ("redpanda.key.schema.id.validation", Stricter::Enabled),
+    ("redpanda.value.schema.id.validation", Stricter::Enabled),
     ("retention.bytes", Stricter::Lower),
     ("retention.ms", Stricter::Lower),
 ];
 
 /// The broker settings whose values a client can notice, apart from the defaults for topics.
-pub(super) const BROKER_SETTINGS: [(&str, Stricter); 30] = [
+pub(super) const BROKER_SETTINGS: [(&str, Stricter); 41] = [
     ("auto.create.topics.enable", Stricter::Disabled),
     ("connections.max.idle.ms", Stricter::Lower),
     ("connections.max.reauth.ms", Stricter::LowerExceptZero),
+    ("delegation.token.expiry.time.ms", Stricter::Lower),
+    ("delegation.token.max.lifetime.ms", Stricter::Lower),
     ("delete.topic.enable", Stricter::Disabled),
+    ("group.consumer.max.session.timeout.ms", Stricter::Lower),
     ("group.consumer.max.size", Stricter::Lower),
     ("group.consumer.session.timeout.ms", Stricter::Lower),
     ("group.coordinator.rebalance.protocols", Stricter::FewerProtocols),
@@ -55,12 +61,18 @@ pub(super) const BROKER_SETTINGS: [(&str, Stricter); 30] = [
     ("group.max.size", Stricter::Lower),
     ("group.min.session.timeout.ms", Stricter::Higher),
     ("group.share.delivery.count.limit", Stricter::Lower),
+    ("group.share.max.delivery.count.limit", Stricter::Lower),
+    ("group.share.max.partition.max.record.locks", Stricter::Lower),
+    ("group.share.max.record.lock.duration.ms", Stricter::Lower),
+    ("group.share.max.session.timeout.ms", Stricter::Lower),
     ("group.share.max.share.sessions", Stricter::Lower),
     ("group.share.max.size", Stricter::Lower),
     ("group.share.partition.max.record.locks", Stricter::Lower),
     ("group.share.record.lock.duration.ms", Stricter::Lower),
     ("group.share.session.timeout.ms", Stricter::Lower),
+    ("group.streams.max.session.timeout.ms", Stricter::Lower),
     ("group.streams.max.size", Stricter::Lower),
+    ("group.streams.max.standby.replicas", Stricter::Lower),
     ("group.streams.session.timeout.ms", Stricter::Lower),
     ("max.connection.creation.rate", Stricter::Lower),
     ("max.connections", Stricter::Lower),
@@ -71,7 +83,9 @@ pub(super) const BROKER_SETTINGS: [(&str, Stricter); 30] = [
     ("producer.id.expiration.ms", Stricter::Lower),
     ("sasl.server.max.receive.size", Stricter::Lower),
     ("socket.request.max.bytes", Stricter::Lower),
+    ("telemetry.max.bytes", Stricter::Lower),
     ("transaction.max.timeout.ms", Stricter::Lower),
+    ("transaction.partition.verification.enable", Stricter::Enabled),
     ("transaction.two.phase.commit.enable", Stricter::Disabled),
     ("transactional.id.expiration.ms", Stricter::Lower),
 ];
