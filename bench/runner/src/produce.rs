@@ -262,6 +262,8 @@ pub struct LoadSettings {
     pub record_bytes: u64,
     pub batch_records: u64,
     pub codec: &'static str,
+    /// Whether to send `acks=all` instead of `acks=1`.
+    pub waits_for_all: bool,
     pub seconds: u64,
     /// A fixed number of requests at full speed, instead of `rate` and `seconds`.
     pub requests: Option<u64>,
@@ -278,6 +280,7 @@ impl Default for LoadSettings {
             record_bytes: 1024,
             batch_records: 1,
             codec: "none",
+            waits_for_all: false,
             seconds: 6,
             requests: None,
             configs: &[],
@@ -344,6 +347,9 @@ impl LoadSettings {
             arguments.extend([name.to_owned(), value.to_string()]);
         }
         arguments.extend(["--codec".to_owned(), self.codec.to_owned()]);
+        if self.waits_for_all {
+            arguments.push("--acks=-1".to_owned());
+        }
         if let Some(requests) = self.requests {
             arguments.extend(["--requests".to_owned(), requests.to_string()]);
             return arguments;

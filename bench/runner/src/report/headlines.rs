@@ -3,13 +3,19 @@
 use super::rows::Row;
 
 /// Workload, case, metric and label. A comma in the label introduces the unit.
-const HEADLINES: [(&str, &str, &str, &str); 14] = [
+const HEADLINES: [(&str, &str, &str, &str); 15] = [
     ("S1", "empty", "ms", "Startup to first acknowledged record, ms"),
     ("S2", "idle, then after P1", "idle_mb", "Idle memory, MB"),
     ("S3", "1000 partitions, 4 MB each", "restart_s", "Restart after a crash with 4 GB, s"),
     ("P1", "acks=all", "cpu_s_per_gb", "CPU time per GB produced, s"),
     ("P2", "64 producers", "requests_per_s", "Single-record requests per second"),
     ("P5", "64 producers", "requests_per_s", "Single-record requests per second with fsync"),
+    (
+        "P5",
+        "defaults, 16 KB batches",
+        "records_per_s",
+        "Records per second by default (only Ottla syncs)",
+    ),
     ("F1", "cached, Kafka's consumer", "cpu_s_per_gb", "CPU time per GB fetched, s"),
     ("M1", "9999 partitions", "kb_per_partition", "Memory per partition, KB"),
     (
