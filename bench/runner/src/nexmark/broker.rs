@@ -127,7 +127,11 @@ impl Broker {
 
     /// Deletes a run's output, intermediate and internal topics.
     pub fn delete_topics(&self, run: &Run) -> Result<()> {
-        output(self.tool("topics").args(["--delete", "--topic", &format!(".*{}.*", run.id)]))?;
+        // A pattern would skip the internal topics.
+        let listing = output(self.tool("topics").arg("--list"))?;
+        let is_of_run = |name: &&str| name.contains(&run.id) && !name.ends_with("_command_topic");
+        let names: Vec<&str> = listing.lines().filter(is_of_run).collect();
+        output(self.tool("topics").args(["--delete", "--topic", &names.join(",")]))?;
         Ok(())
     }
 
