@@ -53,6 +53,8 @@ pub(crate) struct Command {
     pub topics: BTreeMap<String, TopicSize>,
     /// The statement's plan, or `None` for a command from an earlier release.
     pub planned: Option<CommandPlan>,
+    /// The statement's sender, if ACLs restricted it.
+    pub principal: Option<String>,
 }
 
 /// The planning result from the server that accepted a statement.
@@ -84,6 +86,9 @@ impl Command {
             members
                 .extend(planned.target_offset.map(|offset| ("decides".to_owned(), number(offset))));
             members.extend(planned.plan.iter().map(|plan| ("plan".to_owned(), plan.to_json())));
+        }
+        if let (Json::Object(members), Some(principal)) = (&mut value, &self.principal) {
+            members.push(("principal".to_owned(), text(principal)));
         }
         (text(&self.id).to_string(), value.to_string())
     }
@@ -125,6 +130,7 @@ impl Command {
             properties: members("streamsProperties").map(texts).collect(),
             topics: members("topics").filter_map(size).collect(),
             planned,
+            principal: value.get("principal").and_then(Json::as_str).map(str::to_owned),
         })
     }
 }
@@ -292,6 +298,7 @@ mod tests {
             properties: [("auto.offset.reset".to_owned(), "earliest".to_owned())].into(),
             topics: [("ä".to_owned(), TopicSize { partitions: 3, replicas: 1 })].into(),
             planned: None,
+            principal: None,
         }
     }
 
@@ -303,7 +310,8 @@ mod tests {
             Some(CommandPlan { plan: Ok(plan.clone()), read_offset: 7, target_offset: None }),
             Some(CommandPlan { plan: Ok(plan), read_offset: 8, target_offset: Some(0) }),
         ] {
-            let command = Command { planned, ..command() };
+            let principal = planned.as_ref().map(|_| "User:alice".to_owned());
+            let command = Command { planned, principal, ..command() };
             let (key, value) = command.encode();
             assert_eq!(Command::decode(&record(&key, &value)).as_ref(), Ok(&command));
         }

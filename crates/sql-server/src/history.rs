@@ -34,6 +34,7 @@ impl HistoryEntry {
                 read_offset,
                 target_offset: Some(self.offset),
             }),
+            principal: None,
         }
     }
 }
@@ -123,6 +124,7 @@ mod tests {
             properties: Default::default(),
             topics: Default::default(),
             planned: planned.map(plan),
+            principal: None,
         }
     }
 

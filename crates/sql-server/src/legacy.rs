@@ -374,6 +374,7 @@ mod tests {
             topics: [("t".to_owned(), ottla_sql::engine::TopicSize { partitions: 1, replicas: 1 })]
                 .into(),
             planned: None,
+            principal: None,
         };
         HistoryEntry { offset, command, plan: None }
     }
@@ -398,8 +399,7 @@ mod tests {
             Arc::new(RejectingRegistry(MemorySchemas::default())),
             FunctionContext::default(),
         );
-        let mut metastore =
-            Metastore { engine, statements: Default::default(), waiting: Default::default() };
+        let mut metastore = Metastore::new(engine);
         let source =
             entry(0, "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
         execute(&mut metastore, &source, &Evidence::default());

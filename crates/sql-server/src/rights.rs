@@ -46,8 +46,10 @@ type Topics = BTreeMap<String, TopicSize>;
 pub(crate) struct Rights {
     acls: Arc<Acls>,
     authorizer: Authorizer,
-    principal: String,
+    pub principal: String,
     address: IpAddr,
+    /// The creators of the names that existed when the rights were looked up.
+    creators: Arc<BTreeMap<String, Option<String>>>,
 }
 
 /// Rejects an action that the session's caller may not perform on the engine's catalog.
@@ -87,7 +89,8 @@ impl Rights {
         if authorizer.is_super_user(Caller { principal: &principal, address }.into()) {
             return Ok(None);
         }
-        Ok(Some(Self { acls: Arc::clone(&server.acls), authorizer, principal, address }))
+        let creators = Arc::clone(&server.metastore().creators);
+        Ok(Some(Self { acls: Arc::clone(&server.acls), authorizer, principal, address, creators }))
     }
 
     /// Returns the same caller's rights under the current ACLs.
@@ -113,6 +116,11 @@ impl Rights {
     /// Returns true if the caller may list and stop a push query that `owner` has started.
     pub fn may_manage(&self, owner: Option<&str>) -> bool {
         owner == Some(&self.principal[..]) || self.is_administrator()
+    }
+
+    /// Returns true if the caller has created a name, possibly in the request that is being validated.
+    fn has_created(&self, name: &str) -> bool {
+        self.creators.get(name).is_none_or(|creator| creator.as_ref() == Some(&self.principal))
     }
 
     /// Rejects an operation on a topic that the caller has named or may see.

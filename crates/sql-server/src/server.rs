@@ -77,6 +77,27 @@ pub(crate) struct Metastore {
     pub statements: BTreeMap<String, String>,
     /// Streams and tables whose columns are not known yet, and why.
     pub waiting: BTreeMap<String, WaitReason>,
+    /// The principal that created each stream, table and view, if ACLs restricted it.
+    pub creators: Arc<BTreeMap<String, Option<String>>>,
+}
+
+impl Metastore {
+    pub fn new(engine: Engine) -> Self {
+        Self {
+            engine,
+            statements: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            creators: Arc::default(),
+        }
+    }
+
+    /// Attributes the catalog's new names to a command's principal, and forgets the dropped names.
+    fn update_creators(&mut self, command: &Command) {
+        let catalog = &self.engine.catalog;
+        let names = catalog.sources.keys().chain(catalog.plain_views.keys());
+        let creator = |name: &String| self.creators.get(name).unwrap_or(&command.principal).clone();
+        self.creators = Arc::new(names.map(|name| (name.clone(), creator(name))).collect());
+    }
 }
 
 /// The streams, tables and queries that result from a sequence of commands.
@@ -263,8 +284,7 @@ impl Server {
         engine.compressed_size = Some(limits::compressed_size);
         // Query numbers start at random, so that the IDs of push queries differ between servers.
         let first_query_number = (engine.function_context.random)() >> 24;
-        let initial_metastore =
-            Metastore { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
+        let initial_metastore = Metastore::new(engine);
         let server = Arc::new(Self {
             config: config.clone(),
             http: HttpClient::new(config.client_tls.clone()),
@@ -468,6 +488,7 @@ impl Server {
         metastore.engine.settings = server_settings;
         metastore.engine.settings.extend(altered);
         metastore.engine.topics.clear();
+        metastore.update_creators(command);
         *state.metastore.write() = Arc::new(metastore);
         Ok(CommandOutcome { changes: before.changes_until(&Snapshot::new(state)), ..last })
     }

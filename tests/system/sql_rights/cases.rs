@@ -135,16 +135,17 @@ fn declarations() -> Vec<Case> {
     vec![
         Case::new(ON_ALPHA, &[(Read, ALPHA)]).between("", DROP),
         Case::new(ON_NEW, &[(Read, NEW), (Create, NEW)]).between("", DROP),
-        Case::new("ALTER STREAM s# ADD COLUMN more INT;", &[(Read, ALPHA)]).between(ON_ALPHA, DROP),
-        Case::new("DROP STREAM s#;", &[(Read, ALPHA)]).between(ON_ALPHA, DROP),
+        Case::new("ALTER STREAM s# ADD COLUMN more INT;", &[(Read, ALPHA), (Write, ALPHA)])
+            .between(ON_ALPHA, DROP),
+        Case::new("DROP STREAM s#;", &[(Read, ALPHA), (Write, ALPHA)]).between(ON_ALPHA, DROP),
         Case::new("DROP STREAM s# DELETE TOPIC;", &[(Delete, NEW)]).between(ON_NEW, DROP),
         Case::new(VIEW, &[(Read, RAW)]).between("", DROP_VIEW),
         Case::new(
             "CREATE OR REPLACE VIEW v# AS SELECT id FROM alpha;",
-            &[(Read, RAW), (Read, ALPHA)],
+            &[(Read, RAW), (Write, RAW), (Read, ALPHA)],
         )
         .between(VIEW, DROP_VIEW),
-        Case::new("DROP VIEW v#;", &[(Read, RAW)]).between(VIEW, DROP_VIEW),
+        Case::new("DROP VIEW v#;", &[(Read, RAW), (Write, RAW)]).between(VIEW, DROP_VIEW),
     ]
 }
 

@@ -91,7 +91,8 @@ fn errors_and_the_processing_log_show_nothing_of_a_hidden_topic() {
     );
     let log = "default_ksql_processing_log";
     let read = |topic| allow("alice", AclOperation::Read, ResourceType::Topic, topic);
-    sql.set_acls(vec![read("prices"), read(log)]);
+    let write = allow("alice", AclOperation::Write, ResourceType::Topic, "prices");
+    sql.set_acls(vec![read("prices"), write, read(log)]);
     let error_of = |statement: &str| {
         let response = sql.run(Interface::Http, "alice", statement);
         assert!(!response.is_ok, "{statement}: {}", response.text);
@@ -116,4 +117,45 @@ fn errors_and_the_processing_log_show_nothing_of_a_hidden_topic() {
     let entry = sql.as_admin(&print);
     assert!(entry.contains("record skipped") && !entry.contains("confidential"), "{entry}");
     assert!(error_of(&print).contains("Authorization denied to Alter"));
+}
+
+#[test]
+fn reader_changes_only_its_own_definitions_and_hides_no_topic() {
+    let sql = Deployment::start(Kind::Embedded);
+    sql.create_topic("salaries", r#"{"amount":4711}"#);
+    sql.create_topic("prices", r#"{"amount":1}"#);
+    let read = |user| allow(user, AclOperation::Read, ResourceType::Topic, "prices");
+    sql.set_acls(vec![read("alice"), read("bob")]);
+    let succeeds = |user, statement: &str| {
+        let response = sql.run(Interface::Http, user, statement);
+        assert!(response.is_ok, "{user}: {statement}: {}", response.text);
+    };
+    let fails = |user, statement: &str, cause: &str| {
+        let response = sql.run(Interface::Http, user, statement);
+        let is_expected = response.is_denied() && response.text.contains(cause);
+        assert!(is_expected, "{user}: {statement}: {}", response.text);
+    };
+    let on_prices = "(amount INT) WITH (KAFKA_TOPIC='prices', VALUE_FORMAT='JSON');";
+    fails("alice", "CREATE VIEW salaries AS SELECT amount FROM prices;", "would hide");
+    fails("alice", &format!("CREATE STREAM salaries {on_prices}"), "would hide");
+    fails("alice", "INSERT INTO prices (amount) VALUES (2);", "declare it with CREATE STREAM");
+
+    succeeds("bob", &format!("CREATE STREAM prices {on_prices}"));
+    succeeds(
+        "bob",
+        "CREATE VIEW report AS SELECT amount FROM prices; CREATE VIEW one AS SELECT 1;",
+    );
+    for statement in [
+        "CREATE OR REPLACE VIEW report AS SELECT 2 * amount AS amount FROM prices;",
+        "DROP VIEW report;",
+        "DROP VIEW one;",
+        "ALTER STREAM prices ADD COLUMN note STRING;",
+        "DROP STREAM prices;",
+    ] {
+        fails("alice", statement, "only its creator");
+        succeeds("bob", statement);
+    }
+    // A dropped name belongs to its next creator.
+    succeeds("alice", "CREATE VIEW one AS SELECT 1; CREATE OR REPLACE VIEW one AS SELECT 2;");
+    fails("bob", "DROP VIEW one;", "only its creator");
 }

@@ -1,8 +1,10 @@
 //! The rights that each statement needs.
 //!
-//! A name that the caller may not see gets the same error as a name that does not exist. Changing or
-//! dropping a definition needs the right that creating it needed: `Write` on the topic if a query
-//! writes it, and otherwise `Read`.
+//! A name that the caller may not see gets the same error as a name that does not exist.
+//!
+//! All users share the catalog, so a definition decides what others read and where they write. Changing
+//! another user's definition, or taking the name of a topic, therefore needs `Write` on the topics that
+//! the name stands for. With that right, the caller could change their rows anyway.
 
 use ottla_java::similar::nearest;
 use ottla_security::acl::Operation;
@@ -13,7 +15,7 @@ use ottla_sql::parser::syntax::{AssertionTarget, Query, Statement};
 use ottla_sql::undeclared::find_topic;
 
 use super::Scope;
-use crate::error::{ApiError, BAD_REQUEST, FORBIDDEN_TOPIC};
+use crate::error::{ApiError, BAD_REQUEST, FORBIDDEN_TOPIC, SERVER_ERROR};
 use crate::overrides::dead_letter_topics;
 use crate::statements::{is_push_id, topic_to_delete};
 
@@ -56,7 +58,7 @@ impl Scope<'_> {
                 query.sources().try_for_each(|name| self.require(Operation::Read, name))
             }
             Action::ReadTopic(topic) => self.rights.require(Operation::Read, topic),
-            Action::Insert(target) => self.require(Operation::Write, target),
+            Action::Insert(target) => self.insert(target),
             Action::Administer | Action::Command(_) => self.administer(),
         }
     }
@@ -64,7 +66,7 @@ impl Scope<'_> {
     fn statement(&self, statement: &Statement) -> Checked {
         match statement {
             Statement::Select(query) => self.read(query),
-            Statement::InsertValues { target, .. } => self.require(Operation::Write, target),
+            Statement::InsertValues { target, .. } => self.insert(target),
             Statement::InsertSelect { target, query, properties, .. } => {
                 // The ID of a running query replaces that query, and can continue its state.
                 let id = property(properties, "QUERY_ID").map(|id| id.to_string().to_uppercase());
@@ -76,16 +78,16 @@ impl Scope<'_> {
                 self.require(Operation::Write, target)
             }
             Statement::Create(create) => {
-                self.replace(&create.name, create.or_replace)?;
+                self.define(statement, &create.name, create.or_replace)?;
                 self.create(statement, Operation::Read)
             }
             Statement::CreateAs(create) => {
-                self.replace(&create.name, create.or_replace)?;
+                self.define(statement, &create.name, create.or_replace)?;
                 self.start_query(&create.query)?;
                 self.create(statement, Operation::Write)
             }
             Statement::CreateView(create) => {
-                self.replace(&create.name, create.or_replace)?;
+                self.define(statement, &create.name, create.or_replace)?;
                 if !create.is_materialized {
                     return self.read(&create.query);
                 }
@@ -158,6 +160,16 @@ impl Scope<'_> {
         topics.iter().try_for_each(|topic| self.rights.require(operation, topic))
     }
 
+    fn insert(&self, target: &str) -> Checked {
+        self.require(Operation::Write, target).map_err(|mut error| {
+            if !self.may_see(target) {
+                error.message +=
+                    "\nTo write to a topic, declare it with CREATE STREAM or CREATE TABLE.";
+            }
+            error
+        })
+    }
+
     fn read(&self, query: &Query) -> Checked {
         query.sources().try_for_each(|name| self.read_name(name))
     }
@@ -187,9 +199,8 @@ impl Scope<'_> {
 
     /// Checks an operation on the topic of a new source, and the right to create a missing topic.
     fn create(&self, statement: &Statement, operation: Operation) -> Checked {
-        let overrides = self.session.map(|session| &session.properties);
         // The planner rejects a stream or table without a topic.
-        let Some(topic) = self.engine.created_topic(statement, overrides) else { return Ok(()) };
+        let Some(topic) = self.created_topic(statement) else { return Ok(()) };
         self.rights.require(operation, &topic)?;
         if self.topics.is_some_and(|topics| topics.contains_key(&topic)) {
             return Ok(());
@@ -197,14 +208,47 @@ impl Scope<'_> {
         self.rights.require(Operation::Create, &topic)
     }
 
-    fn replace(&self, name: &str, or_replace: bool) -> Checked {
-        let exists = self.engine.catalog.type_name(name).is_some();
-        if or_replace && exists { self.change(name) } else { Ok(()) }
+    fn created_topic(&self, statement: &Statement) -> Option<String> {
+        self.engine.created_topic(statement, self.session.map(|session| &session.properties))
+    }
+
+    /// Checks the right to give a name a new meaning, if it refers to a definition or a topic.
+    fn define(&self, statement: &Statement, name: &str, or_replace: bool) -> Checked {
+        if self.engine.catalog.type_name(name).is_some() {
+            return if or_replace { self.change(name) } else { Ok(()) };
+        }
+        let Some(topics) = self.topics else {
+            return Err(ApiError::new(SERVER_ERROR, "Could not list the cluster's topics."));
+        };
+        // No statement can use an ambiguous name.
+        let Ok(Some(topic)) = find_topic(name, topics.keys().map(String::as_str)) else {
+            return Ok(());
+        };
+        if self.created_topic(statement).as_deref() == Some(topic) {
+            return Ok(());
+        }
+        self.rights.require(Operation::Write, topic).map_err(|_| {
+            let resource =
+                format!("the topic that the name {name} would hide. Choose another name");
+            self.rights.denial(Operation::Write, &resource)
+        })
     }
 
     fn change(&self, name: &str) -> Checked {
-        let is_output = self.engine.catalog.sources.get(name).is_some_and(|it| is_output(it));
-        self.require(if is_output { Operation::Write } else { Operation::Read }, name)
+        if self.engine.catalog.sources.get(name).is_some_and(|it| is_output(it)) {
+            return self.require(Operation::Write, name);
+        }
+        self.require(Operation::Read, name)?;
+        if self.rights.has_created(name) {
+            return Ok(());
+        }
+        let reads_topics = self.visible_topics(name).is_some_and(|topics| !topics.is_empty());
+        let checked =
+            if reads_topics { self.require(Operation::Write, name) } else { self.administer() };
+        checked.map_err(|mut error| {
+            error.message += &format!(" Without that right, only its creator may change {name}.");
+            error
+        })
     }
 
     fn drop_name(&self, statement: &Statement, name: &str, if_exists: bool) -> Checked {

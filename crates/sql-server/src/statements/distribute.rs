@@ -25,7 +25,7 @@ use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
 use crate::persistent::find_leftovers;
-use crate::rights::{self, Action};
+use crate::rights::{self, Action, Rights};
 use crate::select::notices::{self, Notices};
 use crate::server::{Server, VOID};
 
@@ -142,6 +142,7 @@ pub(super) async fn build_command(
         properties: session.properties.clone(),
         topics,
         planned: Some(CommandPlan { plan: Ok(plan), read_offset: after, target_offset: None }),
+        principal: Rights::of(server, session)?.map(|rights| rights.principal),
     })
 }
 
