@@ -31,7 +31,7 @@ pub struct LiveReader {
     on_deletion: OnDeletion,
 }
 
-/// What a reader does while its topic does not exist.
+/// The behavior of a reader while its topic does not exist.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnDeletion {
     Fail,

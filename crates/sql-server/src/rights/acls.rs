@@ -51,7 +51,7 @@ enum Source {
     },
 }
 
-/// What a standalone server knows about the cluster's ACLs.
+/// A standalone server's knowledge of the cluster's ACLs.
 enum Reading {
     NoAuthorizer,
     Acls { acls: Vec<Acl>, authorizer: Box<Authorizer>, read_at: Instant },
