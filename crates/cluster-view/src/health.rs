@@ -19,6 +19,7 @@ pub use facts::{Facts, Gap, NodeFacts};
 pub use finding::{Finding, Subject, Urgency};
 
 use crate::Properties;
+use crate::records::{HIDDEN_REASON, Masks};
 use crate::services::{ServiceKind, Services};
 
 /// Sources of facts other than the brokers.
@@ -53,6 +54,30 @@ impl Health {
     #[must_use]
     pub fn from_facts(facts: Facts) -> Self {
         Self { findings: rules::findings(&facts), facts }
+    }
+
+    /// Hides the error messages that may quote records of masked topics.
+    #[must_use]
+    pub fn masked(self, masks: &Masks) -> Self {
+        if masks.is_empty() {
+            return self;
+        }
+        let mut facts = self.facts;
+        for (id, skipped) in &mut facts.skipped_records {
+            // The inputs of a query that has ended are unknown.
+            let query = facts.queries.iter().find(|query| query.id == *id);
+            if query.is_none_or(|query| masks.covers_any(&query.topics())) {
+                HIDDEN_REASON.clone_into(&mut skipped.reason);
+            }
+        }
+        for query in &mut facts.queries {
+            query.hide_causes(masks);
+        }
+        for connector in facts.group_connectors.values_mut().flatten().chain(&mut facts.connectors)
+        {
+            connector.hide_reasons(masks);
+        }
+        Self::from_facts(facts)
     }
 
     /// Returns whether there is an urgent finding, or a required source did not respond.

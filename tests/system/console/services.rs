@@ -38,6 +38,32 @@ fn assert_rejected(page: &Page) -> &Page {
 }
 
 #[test]
+fn the_failure_of_a_sink_quotes_no_masked_record() {
+    let setup =
+        with_address("ottla.console.connect.url", 8083).set("ottla.console.masks", "orders:card");
+    let _node = setup.start();
+    topic_with(&setup, "orders", &[br#"{"card":"xyzzy"}"#]);
+    let mut worker = worker(&setup, "");
+    worker.start();
+    let config = format!(
+        r#"{{"connector.class": "FileStreamSink", "topics": "orders", "file": "{}",
+            "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+            "value.converter.schemas.enable": "false", "transforms": "cast",
+            "transforms.cast.type": "org.apache.kafka.connect.transforms.Cast$Value",
+            "transforms.cast.spec": "card:int32"}}"#,
+        setup.directory().join("out.txt").display()
+    );
+    worker.request_ok("PUT", "/connectors/out/config", &config);
+    until_true("the worker quotes the record", || {
+        worker.request_ok("GET", "/connectors?expand=status", "").contains("xyzzy")
+    });
+    let mut browser = Browser::new(address(&setup));
+    for page in ["/connectors?name=out", "/connectors", "/"] {
+        browser.await_text(page, "the reason is hidden").assert_not_contains("xyzzy");
+    }
+}
+
+#[test]
 fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     const PAGE: &str = "/connectors?name=out%20%3Cb%3E";
     let setup = with_address("ottla.console.connect.url", 8083);
@@ -385,8 +411,13 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     let list = browser.get("/queries").text();
     let id = list.split(' ').find(|word| word.starts_with("CSAS_LARGE")).expect("a query");
     browser
-        .await_text(&format!("/queries?id={id}"), "The reason is hidden")
+        .await_text(&format!("/queries?id={id}"), "the reason is hidden")
         .assert_not_contains("xyzzy");
+    browser.await_text("/", "the reason is hidden").assert_not_contains("xyzzy");
+    let log = "default_ksql_processing_log";
+    browser.await_text(&format!("/topics/{log}"), id).assert_not_contains("xyzzy");
+    let from_log = format!("SELECT * FROM {log};");
+    browser.post("/queries", "run", &[("statement", &from_log)]).assert_contains(MASKED);
 
     // Reloading a result repeats a query, but not a change.
     let mut run =

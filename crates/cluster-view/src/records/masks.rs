@@ -12,6 +12,12 @@ use ottla_java::json::Json;
 use super::decode;
 use super::record::{Content, HIDDEN, Payload};
 
+/// Replaces an error message about a masked topic.
+pub const HIDDEN_REASON: &str = "the reason is hidden because it may quote masked fields";
+
+/// The end of the name of SQL's processing log, and its field that quotes skipped records.
+const PROCESSING_LOG: (&str, &str) = ("ksql_processing_log", "message");
+
 /// The masks for all topics.
 #[derive(Clone, Debug, Default)]
 pub struct Masks {
@@ -63,7 +69,13 @@ impl Masks {
         !Self { masks: masks.collect() }.for_topic(&topic.to_lowercase()).is_empty()
     }
 
-    /// Returns the masks that apply to a topic.
+    /// Returns whether any of the topics has masks.
+    #[must_use]
+    pub fn covers_any(&self, topics: &[String]) -> bool {
+        topics.iter().any(|topic| !self.for_topic(topic).is_empty())
+    }
+
+    /// Returns the masks that apply to a topic. Any mask also applies to SQL's processing log.
     #[must_use]
     pub fn for_topic(&self, topic: &str) -> MaskedFields {
         let matches = |name: &str| {
@@ -71,7 +83,9 @@ impl Masks {
         };
         let own = self.masks.iter().filter(|(name, _)| matches(name));
         let paths = own.flat_map(|(_, path)| [Some(path.clone()), other_row_image(path)]);
-        MaskedFields { paths: paths.flatten().collect() }
+        let (log, field) = PROCESSING_LOG;
+        let quotes = (!self.is_empty() && topic.ends_with(log)).then(|| field.to_owned());
+        MaskedFields { paths: paths.flatten().chain(quotes).collect() }
     }
 }
 

@@ -24,7 +24,7 @@ pub use decode::{Format, is_ambiguous_json};
 pub use encode::{EncodeError, Encoder, has_schema_id};
 pub use fields::{EmptyField, FieldKind, FieldType, FieldTypes};
 pub use live::{LiveReader, Sample};
-pub use masks::{MaskedFields, Masks};
+pub use masks::{HIDDEN_REASON, MaskedFields, Masks};
 pub(crate) use position::epoch_ms;
 pub use position::{Cursor, StartPosition};
 pub(crate) use reader::RecordReader;

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 pub use self::trace::{FailedRecords, Failure};
 use super::{Service, ServiceError, elements, text};
+use crate::records::{HIDDEN_REASON, Masks};
 
 /// The protocol type of a group of workers.
 pub(crate) const CONNECT_PROTOCOL: &str = "connect";
@@ -119,6 +120,19 @@ impl Connector {
         let failed = self.failures().flat_map(|(_, failure)| &failure.records);
         let all = self.topics.iter().chain(used).chain(failed.map(|records| &records.topic));
         all.cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Hides the messages of a sink's tasks if they may quote a masked record.
+    pub fn hide_reasons(&mut self, masks: &Masks) {
+        if !masks.covers_any(&self.read_topics(&[])) {
+            return;
+        }
+        for status in self.tasks.iter_mut().map(|task| &mut task.status) {
+            let failure =
+                status.failure.iter_mut().flat_map(|one| [&mut one.cause, &mut one.trace]);
+            let warnings = status.warnings.iter_mut().map(|warning| &mut warning.message);
+            failure.chain(warnings).for_each(|text| HIDDEN_REASON.clone_into(text));
+        }
     }
 
     fn statuses(&self) -> impl Iterator<Item = (Option<i64>, &Status)> {

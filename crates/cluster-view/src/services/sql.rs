@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 pub use self::processing_log::{ENTRIES_MAX, SkippedRecord, skipped_records};
 pub use self::views::{Materialization, View};
 use super::{Service, ServiceError, elements, text};
+use crate::records::{HIDDEN_REASON, Masks};
 
 /// ksqlDB's state names.
 pub const RUNNING: &str = "RUNNING";
@@ -94,6 +95,15 @@ impl Query {
         topics.sort();
         topics.dedup();
         topics
+    }
+
+    /// Hides why the query or its view needs attention, if that may quote a masked record.
+    pub fn hide_causes(&mut self, masks: &Masks) {
+        if masks.covers_any(&self.topics()) {
+            let view = self.view.as_mut().and_then(|view| view.materialization.as_mut());
+            let causes = self.cause.iter_mut().chain(view.and_then(|view| view.cause.as_mut()));
+            causes.for_each(|cause| HIDDEN_REASON.clone_into(cause));
+        }
     }
 
     fn from_json(described: &Value, listed: &Value, sources: &[Source], service_id: &str) -> Self {

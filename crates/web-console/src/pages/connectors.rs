@@ -40,7 +40,10 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
         context.check_writable()?;
         return configuration::show_new(context, service, class).await;
     }
-    let connectors = connect::connectors(service).await?;
+    let mut connectors = connect::connectors(service).await?;
+    for connector in &mut connectors {
+        connector.hide_reasons(&context.config().masks);
+    }
     let list = list(context, &connectors).await;
     context.page(
         "Connectors",

@@ -67,7 +67,8 @@ async fn check_health(context: &RequestContext) -> Result<Health, PageError> {
         optional: &optional,
         has_credentials: false,
     };
-    let mut health = Health::check(context.admin(), &sources).await?;
+    let mut health =
+        Health::check(context.admin(), &sources).await?.masked(&context.config().masks);
     for (kind, part) in [(ServiceKind::Connect, "connectors"), (ServiceKind::Sql, "queries")] {
         if known(kind).is_some() && services.get(kind).is_none() && !optional.contains(&kind) {
             health.facts.gaps.push(Gap::limit(

@@ -26,7 +26,9 @@ const TASKS_MAX: usize = 500;
 const WARNINGS_MAX: usize = 100;
 
 pub(super) async fn show(context: &RequestContext, service: &Service, name: &str) -> PageResult {
-    let connector = &connect::connector(service, name).await?;
+    let mut connector = connect::connector(service, name).await?;
+    connector.hide_reasons(&context.config().masks);
+    let connector = &connector;
     let page = context.urls().connector(name);
     let links = [("Status", page.clone()), ("Offsets", page.with("offsets", ""))];
     let (current, content) = if context.parameter("offsets").is_some() {

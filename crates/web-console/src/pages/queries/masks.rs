@@ -1,5 +1,6 @@
 //! Keeps masked fields off the Queries pages.
 
+use ottla_cluster_view::records::HIDDEN_REASON;
 use ottla_cluster_view::services::sql::{self, Catalog};
 use ottla_cluster_view::services::{Service, ServiceError};
 use ottla_cluster_view_sql::masked_topics;
@@ -7,8 +8,6 @@ use ottla_cluster_view_sql::masked_topics;
 use super::editor;
 use crate::error::PageError;
 use crate::request_context::RequestContext;
-
-pub(super) const HIDDEN_REASON: &str = "The reason is hidden because it may quote masked fields.";
 
 /// Rejects the submitted script if it would expose a masked topic.
 pub(super) async fn check_script(
@@ -30,28 +29,22 @@ pub(super) async fn check_script(
         .hint("Search the topic on its Messages tab, or run the statement with ottla sql."))
 }
 
-/// Returns whether any of the topics has masks.
-pub(super) fn is_any_masked(context: &RequestContext, topics: &[String]) -> bool {
-    topics.iter().any(|topic| !context.config().masks.for_topic(topic).is_empty())
-}
-
 /// Fetches the catalog, without the error messages of the queries that read masked topics.
 pub(super) async fn catalog(
     context: &RequestContext,
     service: &Service,
 ) -> Result<Catalog, ServiceError> {
+    let masks = &context.config().masks;
     let mut catalog = sql::catalog(service).await?;
     let mut reasons = Vec::new();
-    let mut views: Vec<_> = catalog.views.iter_mut().collect();
     for query in &mut catalog.queries {
-        if is_any_masked(context, &query.topics()) {
-            reasons.extend(&mut query.cause);
+        query.hide_causes(masks);
+        if masks.covers_any(&query.topics()) {
             reasons.extend(query.errors.iter_mut().map(|(_, message)| message));
         }
-        views.extend(&mut query.view);
     }
-    for view in views.into_iter().filter_map(|view| view.materialization.as_mut()) {
-        if is_any_masked(context, &view.source_topics) {
+    for view in catalog.views.iter_mut().filter_map(|view| view.materialization.as_mut()) {
+        if masks.covers_any(&view.source_topics) {
             reasons.extend(&mut view.cause);
         }
     }

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_cluster_view::flow;
 use ottla_cluster_view::format::count;
+use ottla_cluster_view::records::HIDDEN_REASON;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::{
     self, Catalog, ENTRIES_MAX, PAUSED, Query, SkippedRecord, Source,
@@ -12,7 +13,6 @@ use ottla_cluster_view::services::sql::{
 use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
 use ottla_cluster_view_sql::statements::control_statement;
 
-use super::masks::{HIDDEN_REASON, is_any_masked};
 use crate::error::PageError;
 use crate::parts::services::{backlog, state};
 use crate::parts::table::table;
@@ -179,7 +179,7 @@ fn skipped_records(
         None => return html! { p.soft { "Waiting for the processing log." } },
     };
     skipped.retain(|entry| entry.query == query.id);
-    let is_masked = is_any_masked(context, &query.topics());
+    let is_masked = context.config().masks.covers_any(&query.topics());
     let rows = html! {
         @for entry in skipped.iter().take(SKIPPED_MAX) {
             tr {

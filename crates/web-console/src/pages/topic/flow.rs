@@ -11,6 +11,7 @@ use ottla_cluster_view::flow::{
     DerivedRecords, Evidence, Flow, Neighbor, NeighborKind, RecordStatus,
 };
 use ottla_cluster_view::format::{count, duration, pluralize};
+use ottla_cluster_view::records::HIDDEN_REASON;
 use ottla_cluster_view::services::sql::{self, SkippedRecord};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::with_timeout;
@@ -66,7 +67,7 @@ pub(super) async fn record_path(
             if let RecordStatus::Failed { cause: reason, .. } | RecordStatus::Skipped { reason } =
                 status
             {
-                "the reason is hidden because it may quote masked fields".clone_into(reason);
+                HIDDEN_REASON.clone_into(reason);
             }
         }
     }
