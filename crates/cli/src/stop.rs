@@ -21,14 +21,12 @@ use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::storage::directories;
 use crate::{configuration, start, subcommands};
 
 /// How long to wait for the nodes to exit. A controlled shutdown gives up after five minutes, and
 /// then the logs are flushed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
-/// The data directory of a node without a configuration file.
-const DEFAULT_DATA_DIRECTORY: &str = "ottla-data";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -108,20 +106,30 @@ fn only_node<'a>(matching: &[&'a RunningNode], here: &Path) -> Option<&'a Runnin
     match (local.next(), local.next(), matching) {
         (Some(node), None, _) => Some(*node),
         // If this directory has a node that is not running, the only match is another project's.
-        (None, _, [node]) if !here.join(DEFAULT_DATA_DIRECTORY).exists() => Some(*node),
+        (None, _, [node]) if !has_data_of_another(here, node) => Some(*node),
         _ => None,
     }
 }
 
+/// Returns true if `here` contains a log directory that is not one of `node`'s.
+fn has_data_of_another(here: &Path, node: &RunningNode) -> bool {
+    let configured = node.configuration().map(|config| directories(&config)).unwrap_or_default();
+    let resolve = |path: &PathBuf| node.working_directory.join(path).canonicalize().ok();
+    let own: Vec<PathBuf> = configured.iter().filter_map(resolve).collect();
+    let entries = std::fs::read_dir(here).into_iter().flatten().flatten();
+    let mut paths = entries.filter_map(|entry| entry.path().canonicalize().ok());
+    paths.any(|path| path.join("meta.properties").exists() && !own.contains(&path))
+}
+
 fn ambiguous(matching: &[&RunningNode]) -> EarlyExit {
-    let reason = match matching {
-        [_] => "the only matching node was started in another directory",
-        _ => "several nodes match",
+    let (reason, choice) = match matching {
+        [_] => ("the only matching node was started in another directory", ""),
+        _ => ("several nodes match", "choose a node with --node-id or "),
     };
     let described: Vec<String> = matching.iter().map(|node| node.description()).collect();
     EarlyExit::error(format!(
-        "error: nothing was stopped, because {reason}\n  {}\n  hint: choose a node with --node-id \
-         or run the command in its directory, or add --all to stop every match",
+        "error: nothing was stopped, because {reason}\n  {}\n  hint: {choice}run the command in \
+         its directory, or add --all to stop every match",
         described.join("\n  ")
     ))
 }
@@ -266,7 +274,10 @@ mod tests {
     fn a_node_is_chosen_only_if_no_other_can_be_meant() {
         let root = tempfile::tempdir().expect("a directory");
         let [shop, blog, home] = ["shop", "blog", "home"].map(|name| root.path().join(name));
-        std::fs::create_dir_all(shop.join(DEFAULT_DATA_DIRECTORY)).expect("created");
+        for data in [shop.join("data-1"), root.path().join("disk")] {
+            std::fs::create_dir_all(&data).expect("created");
+            std::fs::write(data.join("meta.properties"), "").expect("written");
+        }
         let [in_shop, in_blog] = [&shop, &blog].map(|directory| node(directory, &[]));
         let chosen = |matching: &[&RunningNode], here: &Path| {
             only_node(matching, here).map(|node| node.working_directory.clone())
@@ -276,6 +287,8 @@ mod tests {
         assert_eq!(chosen(&[&in_shop, &in_blog], &home), None);
         assert_eq!(chosen(&[&in_shop, &in_shop], &shop), None);
         assert_eq!(chosen(&[&in_blog], &shop), None);
+        let on_disk = node(&shop, &["--override", "log.dirs=../disk"]);
+        assert_eq!(chosen(&[&on_disk], root.path()), Some(shop.clone()));
     }
 
     #[test]
