@@ -46,6 +46,7 @@ use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
 use crate::membership::{
     Departure, FormingParts, IdGuard, Membership, format_if_empty, node_id, require_controllers,
+    wait_for_confirmations,
 };
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
@@ -447,6 +448,7 @@ impl Node {
         }
         if let Some(controller) = &self.controller {
             controller.stop_registering();
+            wait_for_confirmations(&self.metadata.quorum, self.node_id).await;
         }
         if let Some(bucket) = self.bucket {
             bucket.stop().await;

@@ -1,6 +1,7 @@
 //! This node's membership in its cluster.
 mod admission;
 mod broker_registration;
+mod confirmations;
 pub mod controller_channel;
 mod controller_registration;
 mod departure;
@@ -21,6 +22,7 @@ pub(crate) mod upkeep;
 
 pub(crate) use admission::{check_cluster, check_takeover};
 pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeouts};
+pub(crate) use confirmations::wait_for_confirmations;
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use departure::Departure;
