@@ -79,14 +79,14 @@ impl Startup {
             match Server::start(&config).await {
                 Ok(server) => {
                     let server = start.server.get_or_init(|| server);
-                    // Wake the requests that are waiting for the server.
-                    drop(failed);
                     // The server is already running, so a failure here is not fatal.
                     if let Err(ApiError { message, .. }) =
                         processing_log::create_stream(server).await
                     {
                         tracing::warn!(message, "cannot create the processing log stream");
                     }
+                    // Only now wake the waiting requests, whose statements would compete with that one.
+                    drop(failed);
                 }
                 Err(error) => drop(failed.send_replace(Some(error))),
             }
