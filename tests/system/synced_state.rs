@@ -13,10 +13,11 @@ const TOPICS: [&str; 3] = ["_schemas", "_confluent-ksql-default__command_topic",
 fn run_services(setup: &Setup, name: &str) -> Vec<String> {
     let address = |port| SocketAddrV4::new(*setup.address().ip(), port);
     let servers = format!("bootstrap.servers={}\n", setup.address());
+    let sql_settings = format!("{servers}allow.everyone.if.no.acl.found=true\n");
     let directory = |name| setup.directory().join(name);
     let mut services = [
         Service::registry(&directory("registry"), address(8081), &format!("kafkastore.{servers}")),
-        Service::sql(&directory("sql"), address(8088), &servers),
+        Service::sql(&directory("sql"), address(8088), &sql_settings),
         worker(setup, ""),
     ];
     services.iter_mut().for_each(Service::start);

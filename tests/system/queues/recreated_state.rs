@@ -15,6 +15,7 @@ fn setup() -> Setup {
     Setup::new()
         .set("group.initial.rebalance.delay.ms", 0)
         .set("auto.create.topics.enable", false)
+        .set("ottla.topic.services.protected", false)
         .set("offsets.topic.num.partitions", 1)
         .set("transaction.state.log.num.partitions", 1)
 }
