@@ -14,9 +14,9 @@ pub struct LogConfig {
     pub segment_index_bytes: i32,
     /// `retention.ms`: -1 means no time limit.
     pub retention_ms: i64,
-    /// Whether `retention.ms` also counts from the time at which a segment's last record was
-    /// produced, so that records with old timestamps do not expire at once.
-    pub retention_counts_from_append: bool,
+    /// How long a segment is kept after its last record was produced, whatever its timestamps. A
+    /// shorter time limit ignores this, so raising a limit never deletes a record earlier.
+    pub append_hold_ms: Option<i64>,
     /// `retention.bytes`: -1 means no size limit.
     pub retention_bytes: i64,
     /// `flush.messages`: the number of records between flushes.
@@ -87,7 +87,7 @@ impl Default for LogConfig {
             segment_jitter_ms: 0,
             segment_index_bytes: 10 << 20,
             retention_ms: 7 * 24 * HOUR_MS,
-            retention_counts_from_append: false,
+            append_hold_ms: None,
             retention_bytes: -1,
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,

@@ -113,7 +113,7 @@ async fn consumer_starts_at_the_end_but_reads_new_partitions_and_topics_from_the
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_timestamps_expire_at_once_only_with_a_chosen_retention() {
+async fn old_timestamps_expire_at_once_only_with_a_retention_below_the_default() {
     let node =
         Node::start_with(&["log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0"]);
     let admin = node.admin();
@@ -125,7 +125,9 @@ async fn old_timestamps_expire_at_once_only_with_a_chosen_retention() {
     // These timestamps are decades old.
     node.create("default", 1).await;
     node.write("default", 0, 0..2).await;
-    tool(&node, "ottla", "topics --create --topic chosen --config retention.ms=604800000");
+    tool(&node, "ottla", "topics --create --topic longer --config retention.ms=2592000000");
+    node.write("longer", 0, 0..2).await;
+    tool(&node, "ottla", "topics --create --topic chosen --config retention.ms=86400000");
     // The second deletion shows that a whole retention check has followed the first write.
     for end in 1..3 {
         node.write("chosen", 0, 0..1).await;
@@ -136,6 +138,7 @@ async fn old_timestamps_expire_at_once_only_with_a_chosen_retention() {
         }
     }
     assert_eq!(log_start("default").await, 0);
+    assert_eq!(log_start("longer").await, 0);
 }
 
 #[test]

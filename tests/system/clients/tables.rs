@@ -186,7 +186,7 @@ async fn retention_waits_for_a_table_that_cannot_be_written() {
     let eager = [
         "log.retention.check.interval.ms=50",
         "log.initial.task.delay.ms=0",
-        "log.retention.hours=168",
+        "log.retention.hours=24",
     ];
     let lake = IcebergNode::start(catalog, &eager.map(str::to_owned), "");
     // No writer can be opened with these two modes.

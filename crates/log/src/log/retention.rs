@@ -40,10 +40,32 @@ enum Selection {
 struct UnreadTimes {
     readers: Vec<Segment>,
     active_base: i64,
-    /// Reading ends with the first segment that has this timestamp or a later one.
-    kept_from_ms: i64,
-    /// Whether a segment's modification time counts even if it has timestamps.
-    counts_from_append: bool,
+    /// Reading ends with the first segment that this keeps.
+    cutoff: Cutoff,
+}
+
+/// The oldest times that a time limit keeps.
+#[derive(Clone, Copy)]
+struct Cutoff {
+    timestamp_ms: i64,
+    /// `None` if only timestamps count.
+    append_ms: Option<i64>,
+}
+
+impl Cutoff {
+    fn expires(self, segment: &Segment) -> Result<bool> {
+        if segment.retention_timestamp()? >= self.timestamp_ms {
+            return Ok(false);
+        }
+        self.append_ms.map_or(Ok(true), |append_ms| Ok(segment.latest_time()? < append_ms))
+    }
+
+    /// Returns false if the segment's cached times show that it is kept.
+    fn may_expire(self, segment: &Segment) -> bool {
+        let may_be_before = |time: Option<i64>, limit| time.is_none_or(|time| time < limit);
+        may_be_before(segment.cached_retention_timestamp(), self.timestamp_ms)
+            && self.append_ms.is_none_or(|limit| may_be_before(segment.cached_modified_ms(), limit))
+    }
 }
 
 impl<Lock: LogLock> LogSteps<'_, Lock> {
@@ -106,22 +128,16 @@ impl UnreadTimes {
             let has_timestamps = reader.largest()?.timestamp >= 0;
             reader.release();
             if reader.base_offset() < self.active_base
-                && (self.counts_from_append || !has_timestamps)
+                && (self.cutoff.append_ms.is_some() || !has_timestamps)
             {
                 reader.cache_modified_ms()?;
             }
-            if !is_expired(reader, self.kept_from_ms, self.counts_from_append)? {
+            if !self.cutoff.expires(reader)? {
                 break;
             }
         }
         Ok(())
     }
-}
-
-/// Returns true if all of a segment's records are older than `kept_from_ms`.
-fn is_expired(segment: &Segment, kept_from_ms: i64, counts_from_append: bool) -> Result<bool> {
-    Ok(segment.retention_timestamp()? < kept_from_ms
-        && (!counts_from_append || segment.latest_time()? < kept_from_ms))
 }
 
 impl Log {
@@ -175,33 +191,29 @@ impl Log {
         }
     }
 
-    /// Returns true if this time limit also counts from the last append. A shorter
-    /// `local.retention.ms` does not.
-    fn counts_from_append(&self, retention_ms: i64) -> bool {
-        self.config.retention_counts_from_append && retention_ms == self.config.retention_ms
+    fn cutoff(&self, now_ms: i64, retention_ms: i64) -> Cutoff {
+        let hold_ms = self.config.append_hold_ms.filter(|hold_ms| *hold_ms <= retention_ms);
+        Cutoff {
+            timestamp_ms: now_ms.saturating_sub(retention_ms),
+            append_ms: hold_ms.map(|hold_ms| now_ms.saturating_sub(hold_ms)),
+        }
     }
 
     /// Returns the oldest segments that may have expired, but whose times are not cached.
     fn unread_times(&self, now_ms: i64, retention_ms: i64) -> Option<UnreadTimes> {
-        let kept_from_ms = now_ms.saturating_sub(retention_ms);
-        let counts_from_append = self.counts_from_append(retention_ms);
+        let cutoff = self.cutoff(now_ms, retention_ms);
         let active_base = self.active().base_offset();
-        let may_be_old = |time: Option<i64>| time.is_none_or(|time| time < kept_from_ms);
-        let may_have_expired = |segment: &&Segment| {
-            may_be_old(segment.cached_retention_timestamp())
-                && (!counts_from_append || may_be_old(segment.cached_modified_ms()))
-        };
         let is_unread = |segment: &&Segment| {
             if segment.base_offset() == active_base {
                 return segment.cached_largest().is_none();
             }
             segment.cached_retention_timestamp().is_none()
-                || (counts_from_append && segment.cached_modified_ms().is_none())
+                || (cutoff.append_ms.is_some() && segment.cached_modified_ms().is_none())
         };
         let committed = self.segments.range(..self.high_watermark).map(|(_, segment)| &**segment);
-        let unread = committed.take_while(may_have_expired).filter(is_unread);
+        let unread = committed.take_while(|segment| cutoff.may_expire(segment)).filter(is_unread);
         let readers: Vec<Segment> = unread.take(READERS_MAX).map(Segment::reader).collect();
-        let unread = UnreadTimes { readers, active_base, kept_from_ms, counts_from_append };
+        let unread = UnreadTimes { readers, active_base, cutoff };
         (!unread.readers.is_empty()).then_some(unread)
     }
 
@@ -293,8 +305,7 @@ impl Log {
                 }
             }
             DeletionReason::Time { now_ms, retention_ms } => {
-                let kept_from_ms = now_ms.saturating_sub(*retention_ms);
-                is_expired(segment, kept_from_ms, self.counts_from_append(*retention_ms))?
+                self.cutoff(*now_ms, *retention_ms).expires(segment)?
             }
         })
     }

@@ -73,7 +73,7 @@ impl Log {
         let is_synced = matches!(self.roll_sync.take(), Some(RollSync::Done));
         self.active_mut().seal()?;
         // The hold for a table counts from the modification time, and must not be shortened.
-        if self.config.retention_counts_from_append && self.config.table_hold_ms == 0 {
+        if self.config.append_hold_ms.is_some() && self.config.table_hold_ms == 0 {
             self.active().date_back_if_copied()?;
         }
         let replaced = self.segments.get(&base_offset).is_some_and(|segment| segment.bytes() > 0);

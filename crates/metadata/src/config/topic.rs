@@ -731,9 +731,8 @@ pub const RETENTION_MS: TopicSetting<i64> = topic(
     "604800000",
     Rule::AtLeast(-1),
     &[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
-    "How long a segment is kept after its newest timestamp; -1 means forever. If neither the \
-     topic nor the broker sets a value, a segment is also kept for that long after its last record \
-     was produced.",
+    "How long a segment is kept after its newest timestamp; -1 means forever. With seven days \
+     or more, a segment is also kept for seven days after its last record was produced.",
 )
 .typed();
 

@@ -20,6 +20,9 @@ use ottla_wire::{TopicPartition, Uuid};
 const NEVER_TIERED: [&str; 4] =
     ["__consumer_offsets", "__transaction_state", "__share_group_state", METADATA_TOPIC];
 
+/// How long a record with an old timestamp is kept: the default of `retention.ms`.
+const APPEND_HOLD_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+
 /// The settings of a topic's partitions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSettings {
@@ -151,7 +154,7 @@ impl EffectiveConfig<'_> {
             segment_jitter_ms: self.number(topic::SEGMENT_JITTER_MS),
             segment_index_bytes: self.int(topic::SEGMENT_INDEX_BYTES),
             retention_ms: self.number(topic::RETENTION_MS),
-            retention_counts_from_append: self.is_built_in_default(topic::RETENTION_MS),
+            append_hold_ms: Some(APPEND_HOLD_MS),
             retention_bytes: self.number(topic::RETENTION_BYTES),
             flush_messages: self.number(topic::FLUSH_MESSAGES),
             flush_ms: self.number(topic::FLUSH_MS),
@@ -199,11 +202,6 @@ impl EffectiveConfig<'_> {
 
     fn string<T>(&self, setting: TopicSetting<T>) -> String {
         resolve::topic_value(setting.entry(), self.overrides, self.layers).trim().to_owned()
-    }
-
-    fn is_built_in_default<T>(&self, setting: TopicSetting<T>) -> bool {
-        let layers = resolve::topic(setting.entry(), self.overrides, self.layers);
-        layers.first().is_none_or(|layer| layer.source == resolve::ConfigSource::Default)
     }
 
     fn parsed<Number: std::str::FromStr, T>(&self, setting: TopicSetting<T>) -> Number {
@@ -287,18 +285,10 @@ mod tests {
         // A log outside a partition, such as the metadata log, decides by itself when to sync.
         let log = Arc::new(LogConfig {
             durability: Durability::Auto,
-            retention_counts_from_append: true,
+            append_hold_ms: Some(LogConfig::default().retention_ms),
             ..LogConfig::default()
         });
         assert_eq!(settings(&[], &[]), TopicSettings { log, ..TopicSettings::default() });
-    }
-
-    #[test]
-    fn chosen_retention_counts_only_from_timestamps() {
-        let of_topic = settings(&[("retention.ms", "604800000")], &[]);
-        let of_broker = settings(&[], &[("log.retention.hours", "168")]);
-        assert!(!of_topic.log.retention_counts_from_append);
-        assert!(!of_broker.log.retention_counts_from_append);
     }
 
     #[test]

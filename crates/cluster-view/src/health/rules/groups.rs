@@ -162,7 +162,7 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
                 pluralize(expiring_records, "record"),
                 duration(deletion.within_ms)
             ),
-            // A higher limit in place of the default can delete records with old timestamps at once.
+            // A higher limit would not cover records with much older timestamps.
             next_step: format!(
                 "set retention.ms=-1 for {} until the group has caught up",
                 partition.topic

@@ -393,7 +393,7 @@ impl Log {
             epochs_known_to: scope.epochs_known_to,
         };
         // A scan adds no records, so it must not postpone the segment's expiration.
-        let keeps_time = self.config.retention_counts_from_append;
+        let keeps_time = self.config.append_hold_ms.is_some();
         let modified_ms = keeps_time.then(|| segment.modified_ms().ok()).flatten();
         let cut = recovery.run(segment)?;
         let sealed = segment.seal();

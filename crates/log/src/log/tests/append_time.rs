@@ -7,12 +7,12 @@ const RETENTION_MS: i64 = 1000;
 const OLD: i64 = NOW - 30 * RETENTION_MS;
 
 /// Opens a log with four batches per segment. The disk dates its files `NOW`.
-fn open_small(disk: &MemoryDisk, counts_from_append: bool) -> Log {
+fn open_small(disk: &MemoryDisk, retention_ms: i64) -> Log {
     open_with(disk, |_, config| {
         config.segment_bytes = 90 * 4;
         config.segment_index_bytes = 4096;
-        config.retention_ms = RETENTION_MS;
-        config.retention_counts_from_append = counts_from_append;
+        config.retention_ms = retention_ms;
+        config.append_hold_ms = Some(RETENTION_MS);
     })
 }
 
@@ -36,9 +36,10 @@ fn start_after_retention(log: &mut Log, now_ms: i64) -> i64 {
 }
 
 #[test]
-fn old_timestamps_expire_after_the_append_only_with_the_setting() {
-    for (counts_from_append, start) in [(true, 0), (false, 12)] {
-        let mut log = open_small(&new_disk(), counts_from_append);
+fn old_timestamps_are_held_after_the_append_unless_the_limit_is_shorter() {
+    for (retention_ms, start) in [(RETENTION_MS - 1, 12), (RETENTION_MS, 0), (4 * RETENTION_MS, 0)]
+    {
+        let mut log = open_small(&new_disk(), retention_ms);
         for _ in 0..12 {
             append(&mut log, batch(&[OLD]));
         }
@@ -52,14 +53,14 @@ fn copied_segments_expire_by_their_timestamps_and_replicated_ones_do_not() {
     for (leader_high_watermark, start, start_after_restart) in [(0, 0, 0), (6, 4, 4), (12, 12, 8)] {
         for (restarts, expected) in [(false, start), (true, start_after_restart)] {
             let disk = new_disk();
-            let mut log = open_small(&disk, true);
+            let mut log = open_small(&disk, RETENTION_MS);
             for records in old_batches() {
                 log.append_replicated(records, LeaderEpoch(0), leader_high_watermark, NOW).unwrap();
             }
             if restarts {
                 log.flush(NOW).unwrap();
                 drop(log);
-                log = open_small(&disk, true);
+                log = open_small(&disk, RETENTION_MS);
             }
             assert_eq!(start_after_retention(&mut log, NOW), expected, "{leader_high_watermark}");
         }
