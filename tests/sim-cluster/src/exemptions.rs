@@ -16,6 +16,7 @@ pub(crate) enum Exemption {
     DeletionWithOfflineReplica,
     FollowerStartsLater,
     OffsetsOfRecreatedTopic,
+    DeliveryAttemptsExhausted,
     CoordinatorsAfterLoss,
     CompactionBeforeLoss,
     ManualElectionAfterLoss,
@@ -63,6 +64,11 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::OffsetsOfRecreatedTopic,
         "The history identifies topics by name, so it cannot tell to which incarnation a committed \
          offset belongs.",
+    ),
+    (
+        Exemption::DeliveryAttemptsExhausted,
+        "A share group without a dead-letter topic drops a record after its last delivery attempt, \
+         and the broker lists that as a failure for an hour. A member must still have received it.",
     ),
     (
         Exemption::CoordinatorsAfterLoss,

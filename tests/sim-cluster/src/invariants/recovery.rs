@@ -13,6 +13,9 @@ use super::quorum::have_same_contents;
 use crate::exemptions::Exemption;
 use crate::scenario::NodeSpec;
 
+/// The job under which a broker lists the records that share groups have dropped.
+const DROPS_JOB: &str = "dead-letter-drop";
+
 /// The open replicas of one partition.
 pub(super) type Statuses = BTreeMap<NodeId, ReplicaStatus>;
 
@@ -125,7 +128,8 @@ pub(super) fn check_settled(
 /// Requires that no background job is failing and no log is moving between directories.
 pub(super) fn check_background_work(node: &RunningNode) -> Result<(), String> {
     let id = node.id;
-    if let Some(job) = node.inspector.failing_jobs().first() {
+    let is_excused = |name| Exemption::DeliveryAttemptsExhausted.applies_if(name == DROPS_JOB);
+    if let Some(job) = node.inspector.failing_jobs().iter().find(|job| !is_excused(job.kind.name)) {
         return Err(format!("job {} is failing on node {id}: {}", job.kind.name, job.last_error));
     }
     match node.inspector.replicas().iter().find(|replica| replica.future_usage().is_some()) {

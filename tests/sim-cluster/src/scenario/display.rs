@@ -17,7 +17,8 @@ impl Display for Scenario {
         writeln!(
             formatter,
             "write_pause_max_ms={write_pause_max_ms} volume_free_bytes={volume_free_bytes:?} \
-             damages_files={damages_files}"
+             damages_files={damages_files} delivery_timeout_max_ms={}",
+            self.delivery_timeout_max_ms
         )?;
         writeln!(formatter, "{cluster}")?;
         for node in &cluster.nodes {

@@ -36,6 +36,9 @@ pub const CLIENT_ADDRESSES: usize = 2;
 /// has this topic, it is the last one, and no step refers to it.
 pub const BULK_TOPIC: &str = "bulk";
 
+/// The usual value of [`Scenario::delivery_timeout_max_ms`], which outlasts most faults.
+pub const DELIVERY_TIMEOUT_MAX_MS: u64 = 15_000;
+
 /// Everything that a seed decides before the run starts.
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -55,6 +58,8 @@ pub struct Scenario {
     pub throttle_rate: Option<i64>,
     /// The longest time between two bursts of an application's writes.
     pub write_pause_max_ms: u64,
+    /// The longest `delivery.timeout.ms` that a producer chooses.
+    pub delivery_timeout_max_ms: u64,
     /// The space that is left in each log directory when the workloads start. [`BULK_TOPIC`] uses
     /// it up, and an operator frees it after the faults.
     pub volume_free_bytes: Option<u64>,

@@ -55,7 +55,7 @@ pub(super) fn config(actor: &Actor) -> ProducerConfig {
         linger: Duration::from_millis(actor.rng.pick(&[0, 5, 50])),
         compression: Compression::new(codec),
         in_flight_max: actor.rng.pick(&[1, 5, 5]),
-        delivery_timeout: actor.millis(3_000..15_000),
+        delivery_timeout: actor.millis(3_000..actor.scenario().delivery_timeout_max_ms),
         // Some scenarios lower `socket.request.max.bytes`.
         request_size_max: 50_000,
         max_block: API_TIMEOUT,

@@ -22,10 +22,19 @@ const COMPACTED: Choices =
 
 /// Must run after the steps have been chosen, which would otherwise refer to the topic.
 pub(super) fn add_bulk_topic(rng: &SimRng, scenario: &mut Scenario) {
-    let cluster = &mut scenario.cluster;
-    cluster.settings.extend(choose_settings(rng, REQUEST_LIMITS));
+    scenario.cluster.settings.extend(choose_settings(rng, REQUEST_LIMITS));
     let fills_volumes = rng.one_in(2);
     let is_compacted = !fills_volumes && rng.one_in(2);
+    add(rng, scenario, fills_volumes, is_compacted);
+}
+
+/// Adds the topic with both retention and a throttled compaction.
+pub(super) fn add_compacted_bulk_topic(rng: &SimRng, scenario: &mut Scenario) {
+    add(rng, scenario, false, true);
+}
+
+fn add(rng: &SimRng, scenario: &mut Scenario, fills_volumes: bool, is_compacted: bool) {
+    let cluster = &mut scenario.cluster;
     let min_insync_replicas = cluster.internal_min_insync_replicas;
     let mut configs = choose_settings(rng, SEGMENTS);
     if fills_volumes {

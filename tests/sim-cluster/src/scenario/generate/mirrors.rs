@@ -7,8 +7,9 @@ use ottla_sim_support::SimRng;
 
 use super::{Choices, Focus, choose_settings, cluster, draw_until, index_below, schedule, topics};
 use crate::scenario::{
-    Action, AdminOperation, ClusterSpec, GroupProtocol, MigrationPlan, MirrorScenario, MirrorStep,
-    NodeFault, ProducerMode, SECOND_CLUSTER_BASE, Scenario, Switch, Target, WorkloadSpec,
+    Action, AdminOperation, ClusterSpec, DELIVERY_TIMEOUT_MAX_MS, GroupProtocol, MigrationPlan,
+    MirrorScenario, MirrorStep, NodeFault, ProducerMode, SECOND_CLUSTER_BASE, Scenario, Switch,
+    Target, WorkloadSpec,
 };
 
 const BROKER_SETTINGS: Choices = &[
@@ -131,6 +132,7 @@ fn first_side(rng: &SimRng, seed: u64, focus: Focus, permits_loss: bool) -> Scen
         permits_loss,
         throttle_rate: None,
         write_pause_max_ms: 400,
+        delivery_timeout_max_ms: DELIVERY_TIMEOUT_MAX_MS,
         volume_free_bytes: None,
         damages_files: false,
         scale: None,

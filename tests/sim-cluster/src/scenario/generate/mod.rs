@@ -11,6 +11,7 @@ mod mirrors;
 mod scale;
 mod schedule;
 mod self_managed;
+mod sequences;
 mod topics;
 mod untiering;
 
@@ -19,7 +20,7 @@ use std::time::Duration;
 use ottla_sim_support::SimRng;
 
 use self::focus::Focus;
-use super::{SELF_MANAGED_SEED_STRIDE, Scenario};
+use super::{DELIVERY_TIMEOUT_MAX_MS, SELF_MANAGED_SEED_STRIDE, Scenario};
 
 /// Settings, each with the values that a seed chooses from.
 type Choices = &'static [(&'static str, &'static [&'static str])];
@@ -34,6 +35,9 @@ impl Scenario {
     pub fn generate(seed: u64) -> Self {
         if seed.is_multiple_of(SELF_MANAGED_SEED_STRIDE) {
             return self_managed::generate(seed);
+        }
+        if seed.is_multiple_of(sequences::SEED_STRIDE) {
+            return sequences::generate(seed);
         }
         let rng = SimRng::new(seed);
         let focus = Focus::of(seed);
@@ -59,6 +63,7 @@ impl Scenario {
             permits_loss,
             throttle_rate,
             write_pause_max_ms: focus.write_pause_max_ms(),
+            delivery_timeout_max_ms: DELIVERY_TIMEOUT_MAX_MS,
             volume_free_bytes: None,
             damages_files: rng.one_in(5),
             scale: None,

@@ -6,8 +6,8 @@ use ottla_sim_support::SimRng;
 
 use super::{Choices, Focus, choose_settings, cluster, schedule, topics};
 use crate::scenario::{
-    Action, AdminOperation, BalancerMode, ClusterSpec, Growth, NodeSpec, Scenario, SelfManagement,
-    TopicSpec,
+    Action, AdminOperation, BalancerMode, ClusterSpec, DELIVERY_TIMEOUT_MAX_MS, Growth, NodeSpec,
+    Scenario, SelfManagement, TopicSpec,
 };
 
 const SETTINGS: Choices = &[
@@ -62,6 +62,7 @@ pub(super) fn generate(seed: u64) -> Scenario {
         permits_loss: false,
         throttle_rate,
         write_pause_max_ms: Focus::None.write_pause_max_ms(),
+        delivery_timeout_max_ms: DELIVERY_TIMEOUT_MAX_MS,
         volume_free_bytes: None,
         damages_files: false,
         scale: None,
