@@ -1,6 +1,7 @@
 //! Reads the source's topics, partitions and settings, for the controller to copy or for `--verify`.
 
 mod differences;
+mod listeners;
 mod omissions;
 mod strictness;
 

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use super::fixture::{Pair, Run, start_cluster};
 use crate::harness::client::{now_ms, produce_request};
 use crate::harness::cluster::Cluster;
+use crate::harness::node::Setup;
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true};
 use crate::secured::CERTIFICATES;
 
@@ -145,7 +146,13 @@ fn acls_wait_until_they_cannot_stop_or_lock_out_a_node() {
         "acls",
         "--add --allow-principal User:ANONYMOUS --operation All --cluster",
     );
-    verify(&pair, 0, "additional ACLs");
+    verify(&pair, 1, "--accept listeners if")
+        .prints("UNSAFE: The source's listener SASL_SSL uses SASL_SSL");
+    retry(WAIT_TIMEOUT, || {
+        let run = pair.run("--verify --mirror m --accept listeners");
+        let is_safe = run.code == Some(0) && run.stdout.contains("additional ACLs");
+        if is_safe { Ok(()) } else { Err(run.stdout) }
+    });
 }
 
 #[test]
@@ -153,8 +160,15 @@ fn stricter_settings_fail_until_each_is_accepted() {
     let source = "transaction.max.timeout.ms=3600000\nlog.retention.hours=1000\n\
                   group.max.session.timeout.ms=60000\n\
                   group.share.max.record.lock.duration.ms=600000\n";
-    let [source, destination] = [source, "max.decompressed.message.bytes=100000\n"]
-        .map(|lines| start_cluster(1, lines, |setup| setup));
+    let destination = "max.decompressed.message.bytes=100000\ngroup.consumer.assignors=range\n\
+                       max.connections.per.ip.overrides=127.0.0.1:5000\n\
+                       ottla.topic.partitions.max=100\n";
+    let with_registry = |setup: Setup| {
+        let address = format!("{}:8081", setup.address().ip());
+        setup.set("ottla.registry.listener", address)
+    };
+    let [source, destination] =
+        [source, destination].map(|lines| start_cluster(1, lines, with_registry));
     let pair = Pair { source, destination };
     let timestamps = [
         ("message.timestamp.type", "LogAppendTime"),
@@ -164,11 +178,17 @@ fn stricter_settings_fail_until_each_is_accepted() {
     pair.source.client(1).create_topic("t", 1, &timestamps);
     pair.create("");
     pair.wait_until_copied("t");
+    let validate = "--alter --topic t --add-config confluent.value.schema.validation=true";
+    tool(&pair.destination, "configs", validate);
     let stricter = [
+        "confluent.value.schema.validation",
+        "group.consumer.assignors",
         "group.share.max.record.lock.duration.ms",
+        "max.connections.per.ip.overrides",
         "max.decompressed.message.bytes",
         "message.timestamp.after.max.ms",
         "message.timestamp.type",
+        "ottla.topic.partitions.max",
         "retention.ms",
         "transaction.max.timeout.ms",
     ];

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::schema_validation::{ValidationMode, ValidationRules};
 use ottla_metadata::config::{Values, topic};
 use ottla_mirror::config::SCHEMAS_TOPIC;
 use ottla_mirror::protocol::Finding;
@@ -135,7 +136,62 @@ pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) 
         let text = differs(topic, name, there, &here) + consequence;
         findings.push(Finding::for_setting(name, is_unsafe, text));
     }
+    if let Some(own) = own.filter(|_| !selected.described.is_empty()) {
+        for name in stricter_validation(topic, &selected.described, own) {
+            let is_reported = findings.iter().any(|it| it.setting.as_deref() == Some(name));
+            if !is_reported && !copied.contains_key(name) {
+                let text = format!(
+                    "Topic '{topic}' has {name}={} only on the destination, where schema validation \
+                     can reject records that the source accepts.",
+                    effective(link, name, Some(own)).unwrap_or_default()
+                );
+                findings.push(Finding::for_setting(name, true, text));
+            }
+        }
+    }
     findings.into_iter().map(|finding| finding.about(topic)).collect()
+}
+
+/// Returns the settings in `own` that make schema validation stricter than on the source. The source
+/// may lack these settings, or have them under another vendor's names.
+fn stricter_validation<'a>(topic: &str, source: &Values, own: &'a Values) -> Vec<&'a str> {
+    let rules = |values: &Values| {
+        // One vendor's default strategy must not hide the strategy under the other vendor's name.
+        let mut values = values.clone();
+        values.retain(|_, value| !value.ends_with("TopicNameStrategy"));
+        ValidationRules::for_topic(topic, &values)
+    };
+    let Some(here) = rules(own) else { return Vec::new() };
+    let there = rules(source).unwrap_or(ValidationRules {
+        key: None,
+        value: None,
+        mode: ValidationMode::Id,
+    });
+    let names = || own.keys().map(String::as_str);
+    let mut stricter = Vec::new();
+    for (part, there, here) in
+        [(".key.", there.key, here.key), (".value.", there.value, here.value)]
+    {
+        let mut names = names().filter(|name| name.contains(part));
+        if here.is_some() && there.is_none() {
+            let is_enabled = |name: &str| Stricter::Enabled.holds("false", &own[name]);
+            stricter.extend(names.find(|name| name.ends_with(".validation") && is_enabled(name)));
+        } else if here.is_some() && here != there {
+            stricter.extend(names.find(|name| name.ends_with(".subject.name.strategy")));
+        }
+    }
+    let checks_content = |rules: ValidationRules| {
+        let key = rules.key.is_some() && rules.mode == ValidationMode::Content;
+        [key, rules.value.is_some() && rules.mode != ValidationMode::Id]
+    };
+    if checks_content(here)
+        .into_iter()
+        .zip(checks_content(there))
+        .any(|(here, there)| here && !there)
+    {
+        stricter.extend(names().find(|name| *name == topic::OTTLA_SCHEMA_VALIDATION_MODE.name()));
+    }
+    stricter
 }
 
 /// The number of copies that a topic's records have.
@@ -205,6 +261,30 @@ mod tests {
         assert!(is_harmless("segment.ms", "1000", "5"));
         assert!(!is_harmless("retention.ms", "-1", "1000"));
         assert!(!is_harmless("cleanup.policy", "delete", "compact"));
+    }
+
+    #[test]
+    fn validation_is_compared_by_its_effect() {
+        let values = |names: &[(&str, &str)]| -> Values {
+            names.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        };
+        let confluent = ("confluent.value.schema.validation", "true");
+        let redpanda = ("redpanda.value.schema.id.validation", "true");
+        let strategy = ("redpanda.value.subject.name.strategy", "RecordNameStrategy");
+        let mode = ("ottla.schema.validation.mode", "content");
+        for (source, own, expected) in [
+            (&[][..], &[confluent][..], &[confluent.0][..]),
+            (&[], &[mode], &[]),
+            (&[confluent], &[redpanda], &[]),
+            (&[confluent], &[redpanda, strategy, mode], &[strategy.0, mode.0]),
+            (&[confluent, mode], &[confluent], &[]),
+        ] {
+            assert_eq!(
+                stricter_validation("t", &values(source), &values(own)),
+                expected,
+                "{own:?}"
+            );
+        }
     }
 
     #[test]

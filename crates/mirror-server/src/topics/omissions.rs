@@ -10,8 +10,8 @@ use ottla_mirror::protocol::Finding;
 use ottla_mirror::state::{MirrorTopic, Status, Stored};
 use ottla_wire::Uuid;
 
-use super::strictness::{BROKER_SETTINGS, TOPIC_SETTINGS, split_timestamp_limit};
-use super::{Selected, is_eligible};
+use super::strictness::{AddressLimits, BROKER_SETTINGS, TOPIC_SETTINGS, split_timestamp_limit};
+use super::{Selected, is_eligible, listeners};
 use crate::link::Link;
 use crate::sentence;
 use crate::source::{MirrorError, SourceMetadata};
@@ -115,6 +115,8 @@ pub(super) async fn broker_settings(
     split_timestamp_limit(&mut source, "log.");
     let values = link.host.broker.values();
     findings.extend(broker_differences(&source, values.layers()));
+    findings.extend(address_limit_differences(&source, values.layers()));
+    findings.extend(listeners::differences(&source, values.layers()));
     findings.extend(topic_default_differences(&source, values.layers()));
     Ok(findings)
 }
@@ -123,12 +125,29 @@ fn broker_differences(source: &Values, destination: Layers<'_>) -> Vec<Finding> 
     let differences = BROKER_SETTINGS.into_iter().filter_map(|(name, stricter)| {
         let key = broker::find(name)?;
         let here = resolve::broker(&key.key, &[], destination).into_iter().next()?.value?;
-        let there = source.get(name).filter(|there| there.trim() != here.trim())?;
+        // A source without Ottla's topic rules allows what their defaults allow.
+        let default = key.key.default.filter(|_| broker::is_topic_rule(name));
+        let there = source.get(name).map(String::as_str).or(default);
+        let there = there.filter(|there| there.trim() != here.trim())?;
         let text =
             format!("The brokers have {name}={there} on the source and {here} on the destination.");
         Some(Finding::for_setting(name, stricter.holds(there, &here), text))
     });
     differences.collect()
+}
+
+fn address_limit_differences(source: &Values, destination: Layers<'_>) -> Vec<Finding> {
+    let default = broker::MAX_CONNECTIONS_PER_IP;
+    let overrides = broker::MAX_CONNECTIONS_PER_IP_OVERRIDES.name();
+    let limits = |layers: Layers<'_>| {
+        let value = |name| layers.first_value(name).map(String::as_str);
+        let limit = value(default.name()).or(default.key().default)?;
+        AddressLimits::parse(limit, value(overrides).unwrap_or_default())
+    };
+    let there = limits(Layers { broker: None, cluster: None, file: source })
+        .filter(|_| source.contains_key(default.name()));
+    let lower = there.zip(limits(destination)).map(|(there, here)| here.lower_than(&there));
+    lower.into_iter().flatten().map(|text| Finding::for_setting(overrides, true, text)).collect()
 }
 
 /// Reports the stricter defaults, which apply to the topics that are created after the switch.

@@ -1,9 +1,9 @@
 //! Decides whether the destination's value of a setting is stricter than the source's: whether it
 //! can reject a client, or change or delete a record, where the source does not. Performs no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_metadata::config::Values;
+use ottla_metadata::config::{Values, list_items};
 
 /// The values of a setting that are stricter than a given value.
 #[derive(Clone, Copy)]
@@ -15,10 +15,26 @@ pub(super) enum Stricter {
     Higher,
     Enabled,
     Disabled,
+    /// A list that lacks an item. An empty list allows everything.
+    Fewer,
     /// A list that lacks a rebalance protocol.
     FewerProtocols,
+    /// A list that lacks an assignor, by its name or by its class.
+    FewerAssignors,
+    /// A policy that lacks a direction of the migration between group protocols.
+    FewerMigrations,
+    /// A list with an additional item.
+    More,
+    /// `required`.
+    Required,
+    /// A required prefix that some name with the other prefix lacks.
+    Prefix,
+    /// Any other value that a name must match. An empty value allows every name.
+    Pattern,
     /// Any other value, because each has an effect that the others lack.
     Other,
+    /// Any other value, if both clusters have one. An empty value comes from elsewhere.
+    OtherIfSet,
     Never,
 }
 
@@ -46,33 +62,55 @@ pub(super) const TOPIC_SETTINGS: [(&str, Stricter); 16] = [
 ];
 
 /// The broker settings whose values a client can notice, apart from the defaults for topics.
-pub(super) const BROKER_SETTINGS: [(&str, Stricter); 41] = [
+pub(super) const BROKER_SETTINGS: [(&str, Stricter); 68] = [
     ("auto.create.topics.enable", Stricter::Disabled),
     ("connections.max.idle.ms", Stricter::Lower),
     ("connections.max.reauth.ms", Stricter::LowerExceptZero),
     ("delegation.token.expiry.time.ms", Stricter::Lower),
     ("delegation.token.max.lifetime.ms", Stricter::Lower),
     ("delete.topic.enable", Stricter::Disabled),
+    ("errors.deadletterqueue.auto.create.topics.enable", Stricter::Disabled),
+    ("errors.deadletterqueue.topic.name.prefix", Stricter::Prefix),
+    ("group.consumer.assignors", Stricter::FewerAssignors),
+    ("group.consumer.max.assignment.interval.ms", Stricter::Lower),
+    ("group.consumer.max.heartbeat.interval.ms", Stricter::Lower),
     ("group.consumer.max.session.timeout.ms", Stricter::Lower),
     ("group.consumer.max.size", Stricter::Lower),
+    ("group.consumer.migration.policy", Stricter::FewerMigrations),
+    ("group.consumer.min.assignment.interval.ms", Stricter::Higher),
+    ("group.consumer.min.heartbeat.interval.ms", Stricter::Higher),
+    ("group.consumer.min.session.timeout.ms", Stricter::Higher),
     ("group.consumer.session.timeout.ms", Stricter::Lower),
     ("group.coordinator.rebalance.protocols", Stricter::FewerProtocols),
     ("group.max.session.timeout.ms", Stricter::Lower),
     ("group.max.size", Stricter::Lower),
     ("group.min.session.timeout.ms", Stricter::Higher),
     ("group.share.delivery.count.limit", Stricter::Lower),
+    ("group.share.max.assignment.interval.ms", Stricter::Lower),
     ("group.share.max.delivery.count.limit", Stricter::Lower),
+    ("group.share.max.heartbeat.interval.ms", Stricter::Lower),
     ("group.share.max.partition.max.record.locks", Stricter::Lower),
     ("group.share.max.record.lock.duration.ms", Stricter::Lower),
     ("group.share.max.session.timeout.ms", Stricter::Lower),
     ("group.share.max.share.sessions", Stricter::Lower),
     ("group.share.max.size", Stricter::Lower),
+    ("group.share.min.assignment.interval.ms", Stricter::Higher),
+    ("group.share.min.delivery.count.limit", Stricter::Higher),
+    ("group.share.min.heartbeat.interval.ms", Stricter::Higher),
+    ("group.share.min.partition.max.record.locks", Stricter::Higher),
+    ("group.share.min.record.lock.duration.ms", Stricter::Higher),
+    ("group.share.min.session.timeout.ms", Stricter::Higher),
     ("group.share.partition.max.record.locks", Stricter::Lower),
     ("group.share.record.lock.duration.ms", Stricter::Lower),
     ("group.share.session.timeout.ms", Stricter::Lower),
+    ("group.streams.max.assignment.interval.ms", Stricter::Lower),
+    ("group.streams.max.heartbeat.interval.ms", Stricter::Lower),
     ("group.streams.max.session.timeout.ms", Stricter::Lower),
     ("group.streams.max.size", Stricter::Lower),
     ("group.streams.max.standby.replicas", Stricter::Lower),
+    ("group.streams.min.assignment.interval.ms", Stricter::Higher),
+    ("group.streams.min.heartbeat.interval.ms", Stricter::Higher),
+    ("group.streams.min.session.timeout.ms", Stricter::Higher),
     ("group.streams.session.timeout.ms", Stricter::Lower),
     ("max.connection.creation.rate", Stricter::Lower),
     ("max.connections", Stricter::Lower),
@@ -80,6 +118,10 @@ pub(super) const BROKER_SETTINGS: [(&str, Stricter); 41] = [
     ("num.partitions", Stricter::Never),
     ("offset.metadata.max.bytes", Stricter::Lower),
     ("offsets.retention.minutes", Stricter::Lower),
+    ("ottla.topic.name.pattern", Stricter::Pattern),
+    ("ottla.topic.partitions.max", Stricter::Lower),
+    ("ottla.topic.protected", Stricter::More),
+    ("ottla.topic.replication.factor.min", Stricter::Higher),
     ("producer.id.expiration.ms", Stricter::Lower),
     ("sasl.server.max.receive.size", Stricter::Lower),
     ("socket.request.max.bytes", Stricter::Lower),
@@ -88,6 +130,7 @@ pub(super) const BROKER_SETTINGS: [(&str, Stricter); 41] = [
     ("transaction.partition.verification.enable", Stricter::Enabled),
     ("transaction.two.phase.commit.enable", Stricter::Disabled),
     ("transactional.id.expiration.ms", Stricter::Lower),
+    ("unstable.api.versions.enable", Stricter::Disabled),
 ];
 
 impl Stricter {
@@ -108,9 +151,28 @@ impl Stricter {
             Self::Higher => numbers.is_some_and(|(here, there)| here > there),
             Self::Enabled => is_true(here) && !is_true(there),
             Self::Disabled => is_true(there) && !is_true(here),
+            Self::Fewer => {
+                let there = items(there);
+                let here = items(here);
+                !here.is_empty() && (there.is_empty() || !there.is_subset(&here))
+            }
             // A feature level, and not this list, enables share groups.
             Self::FewerProtocols => items(there).difference(&items(here)).any(|it| it != "share"),
+            Self::FewerAssignors => !assignors(there).is_subset(&assignors(here)),
+            Self::FewerMigrations => ["upgrade", "downgrade"].into_iter().any(|direction| {
+                let allows = |policy| {
+                    items(policy).iter().any(|it| it == direction || it == "bidirectional")
+                };
+                allows(there) && !allows(here)
+            }),
+            Self::More => !items(here).is_subset(&items(there)),
+            Self::Required => {
+                items(here).contains("required") && !items(there).contains("required")
+            }
+            Self::Prefix => !there.trim().starts_with(here.trim()),
+            Self::Pattern => !here.trim().is_empty() && here.trim() != there.trim(),
             Self::Other => items(there) != items(here),
+            Self::OtherIfSet => !there.is_empty() && !here.is_empty() && there != here,
             Self::Never => false,
         }
     }
@@ -122,7 +184,53 @@ pub(super) fn limit(value: &str) -> Option<i64> {
 }
 
 fn items(list: &str) -> BTreeSet<String> {
-    list.split(',').map(|item| item.trim().to_ascii_lowercase()).collect()
+    list_items(list).map(str::to_ascii_lowercase).collect()
+}
+
+/// Returns the names by which members request the assignors. A custom assignor keeps its class name.
+fn assignors(list: &str) -> BTreeSet<String> {
+    let name = |item: String| {
+        let class = item.strip_prefix("org.apache.kafka.coordinator.group.assignor.");
+        class.and_then(|class| class.strip_suffix("assignor")).unwrap_or(&item).to_owned()
+    };
+    items(list).into_iter().map(name).collect()
+}
+
+/// A broker's limits on the connections from one address.
+pub(super) struct AddressLimits {
+    default: i64,
+    overrides: BTreeMap<String, i64>,
+}
+
+impl AddressLimits {
+    /// Parses `max.connections.per.ip` and `max.connections.per.ip.overrides`.
+    pub(super) fn parse(default: &str, overrides: &str) -> Option<Self> {
+        let overrides = list_items(overrides).filter_map(|item| {
+            let (host, count) = item.rsplit_once(':')?;
+            Some((host.trim().trim_matches(['[', ']']).to_ascii_lowercase(), limit(count)?))
+        });
+        Some(Self { default: limit(default)?, overrides: overrides.collect() })
+    }
+
+    /// Describes each host that has an override in either cluster, and a lower limit here.
+    pub(super) fn lower_than(&self, source: &Self) -> Vec<String> {
+        let hosts: BTreeSet<_> = self.overrides.keys().chain(source.overrides.keys()).collect();
+        let lower = hosts.into_iter().filter_map(|host| {
+            let there = source.for_host(host);
+            let here = self.for_host(host);
+            (here < there).then(|| {
+                format!(
+                    "The brokers allow {there} connections from {host} on the source and {here} on \
+                     the destination."
+                )
+            })
+        });
+        lower.collect()
+    }
+
+    fn for_host(&self, host: &str) -> i64 {
+        self.overrides.get(host).copied().unwrap_or(self.default)
+    }
 }
 
 /// Adds the two timestamp limits to the settings of a source before Kafka 3.6, which has one limit
@@ -163,14 +271,35 @@ mod tests {
             (Stricter::Enabled, "false", "true"),
             (Stricter::Disabled, "TRUE", "false"),
             (Stricter::FewerProtocols, "classic,consumer", "classic"),
+            (Stricter::Fewer, "TLSv1.2, TLSv1.3", "TLSv1.3"),
+            (Stricter::Fewer, "", "TLS_AES_128_GCM_SHA256"),
+            (Stricter::FewerAssignors, "uniform,range", "range"),
+            (Stricter::FewerAssignors, "range,com.example.RangeAssignor", "range"),
+            (Stricter::FewerMigrations, "BIDIRECTIONAL", "upgrade"),
+            (Stricter::FewerMigrations, "downgrade", "disabled"),
+            (Stricter::More, "", "orders"),
+            (Stricter::Required, "requested", "required"),
+            (Stricter::Prefix, "", "dlq."),
+            (Stricter::Pattern, "", "[a-z]+"),
         ] {
             assert!(rule.holds(looser, stricter), "{looser} {stricter}");
             assert!(!rule.holds(stricter, looser) && !rule.holds(looser, looser), "{stricter}");
         }
         assert!(!Stricter::Lower.holds("-1", &i64::MAX.to_string()));
         assert!(!Stricter::FewerProtocols.holds("classic,share", "classic"));
+        let class = "org.apache.kafka.coordinator.group.assignor.UniformAssignor";
+        assert!(!Stricter::FewerAssignors.holds(class, "uniform,range"));
         assert!(Stricter::Other.holds("LogAppendTime", "CreateTime"));
         assert!(!Stricter::Other.holds("compact,delete", "delete, compact"));
+    }
+
+    #[test]
+    fn host_without_an_override_has_the_default_limit() {
+        let limits = |default, overrides| AddressLimits::parse(default, overrides).expect("valid");
+        let source = limits("10", "proxy:500,[::1]:5");
+        assert_eq!(limits("100", "").lower_than(&source).len(), 1);
+        assert_eq!(limits("500", "app:9,::1:5").lower_than(&source).len(), 1);
+        assert_eq!(limits("500", "app:10").lower_than(&source), [""; 0]);
     }
 
     #[test]
