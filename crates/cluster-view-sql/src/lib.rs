@@ -7,10 +7,12 @@
 //! - [`statements`]: runs a user's statements on a SQL server
 //! - [`read_only`]: checks that statements change nothing
 //! - [`masked_topics`]: checks that statements expose no masked field
+//! - [`masked_causes`]: hides the failures that may quote a masked field
 //! - `results`: converts the server's responses to tables
 
 mod condition;
 mod filter;
+pub mod masked_causes;
 pub mod masked_topics;
 mod path;
 pub mod read_only;

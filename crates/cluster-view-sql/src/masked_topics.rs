@@ -24,6 +24,8 @@ enum Reference {
     Topic(String),
     /// A stream, a table, a view or an undeclared topic.
     Source(String),
+    /// A name that is dropped, and can then refer to the topic that it has hidden.
+    Dropped(String),
 }
 
 /// Returns the name through which a script reaches a masked topic, if it does.
@@ -34,6 +36,8 @@ pub fn find(script: &str, masks: &Masks, catalog: &Catalog) -> Option<String> {
     for (start, end) in statement_ranges(script).into_iter().take(STATEMENTS_MAX) {
         pending.extend(references(script[start..end].trim(), &mut variables));
     }
+    let script_references = pending.clone();
+    let is_dropped = |name: &str| script_references.contains(&Reference::Dropped(name.to_owned()));
     let mut seen = BTreeSet::new();
     while let Some(reference) = pending.pop() {
         if !seen.insert(reference.clone()) {
@@ -42,7 +46,11 @@ pub fn find(script: &str, masks: &Masks, catalog: &Catalog) -> Option<String> {
         let name = match reference {
             Reference::Topic(topic) if masks.for_topic(&topic).is_empty() => continue,
             Reference::Topic(topic) => return Some(topic),
+            Reference::Source(name) if is_dropped(&name) && masks.covers_any_case(&name) => {
+                return Some(name);
+            }
             Reference::Source(name) => name,
+            Reference::Dropped(_) => continue,
         };
         if let Some(source) = catalog.sources.iter().find(|source| source.name == name) {
             pending.push(Reference::Topic(source.topic.clone()));
@@ -87,6 +95,9 @@ fn references(statement: &str, variables: &mut Variables) -> Vec<Reference> {
                 found.extend(
                     create.is_materialized.then(|| topic(&create.name, &create.properties)),
                 );
+            }
+            Statement::Drop { name, .. } | Statement::DropView { name, .. } => {
+                found.push(Reference::Dropped(name));
             }
             Statement::Define(name, value) => drop(variables.insert(name, value)),
             Statement::Undefine(name) => drop(variables.remove(&name)),
@@ -157,6 +168,7 @@ mod tests {
             "CREATE STREAM t (card STRING) WITH (kafka_topic='payments', value_format='JSON');",
             "CREATE MATERIALIZED VIEW m AS SELECT * FROM s;",
             "INSERT INTO t SELECT * FROM s;",
+            "DROP STREAM payroll; SELECT * FROM payroll;",
             "SELECT CAST(card AS custom) FROM s;",
         ] {
             assert!(is_refused(script), "{script}");

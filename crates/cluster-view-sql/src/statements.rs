@@ -19,6 +19,7 @@ use ottla_sql_language::types::column_names;
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
+use crate::masked_causes::MaskedCauses;
 use crate::results::{ROWS_MAX, StatementResult, Table, cell};
 
 /// Maximum number of statements in one script.
@@ -46,6 +47,7 @@ pub struct Options {
 struct Session<'a> {
     service: &'a Service,
     options: Options,
+    causes: &'a MaskedCauses,
     on_progress: &'a (dyn Fn(&str) + Sync),
     properties: Properties,
     variables: HashMap<String, String>,
@@ -95,11 +97,13 @@ pub async fn run(
     service: &Service,
     text: &str,
     options: Options,
+    causes: &MaskedCauses,
     on_progress: &(dyn Fn(&str) + Sync),
 ) -> (Vec<StatementResult>, Option<ServiceError>) {
     let mut session = Session {
         service,
         options,
+        causes,
         on_progress,
         properties: Properties::new(),
         variables: HashMap::new(),
@@ -125,7 +129,7 @@ pub async fn run(
             outcomes.push(outcome);
         }
         if let Err(error) = result {
-            return (outcomes, Some(error));
+            return (outcomes, Some(causes.hide_in_error(error)));
         }
     }
     (outcomes, None)
@@ -189,8 +193,9 @@ impl Session<'_> {
                 Line::TooLarge => return Err(self.service.invalid_response("it is too large")),
             }
         }
-        let response =
+        let mut response =
             Json::parse_exact(response).map_err(|error| self.service.invalid_response(error))?;
+        self.causes.hide_in_response(&mut response);
         for entity in response.elements() {
             let command = entity.get("commandSequenceNumber").and_then(Json::as_i64);
             self.command = command.filter(|number| *number >= 0).or(self.command);
@@ -238,7 +243,7 @@ impl Session<'_> {
             } else if let Some(message) = member("errorMessage", "message") {
                 failure = Some(self.rejection(cell(message)));
             } else if let Some(message) = member("warning", "message") {
-                warning = Some(cell(message));
+                warning = Some(self.causes.hide_in_message(&cell(message)));
             } else if let Some(message) = member("progress", "message") {
                 (self.on_progress)(&cell(message));
             }

@@ -284,7 +284,7 @@ impl Rows {
             ResultItem::Row(row) => Some(Item::Row(row)),
             ResultItem::Deletion(row) => Some(Item::Deletion(row)),
             ResultItem::Warning(warning) => Some(Item::Warning(warning.to_string())),
-            ResultItem::Error(message) => Some(Item::Error(message)),
+            ResultItem::Error(_, message) => Some(Item::Error(message)),
             ResultItem::Final(select::TERMINATED) => {
                 Some(Item::Error("The query was terminated.".to_owned()))
             }

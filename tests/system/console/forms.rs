@@ -132,6 +132,9 @@ fn registry_outage_fails_exports_and_writes_that_need_a_schema() {
             browser
                 .post("/topics/empty", "produce", &[("value", json), ("write-as", "text")])
                 .assert_contains("offset 0");
+            browser
+                .await_text("/", "Could not check schemas at")
+                .assert_contains("Needs attention");
         });
         until_true("the user has finished", || {
             while registry.accept().is_ok() {}

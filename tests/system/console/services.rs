@@ -54,12 +54,65 @@ fn the_failure_of_a_sink_quotes_no_masked_record() {
         setup.directory().join("out.txt").display()
     );
     worker.request_ok("PUT", "/connectors/out/config", &config);
-    until_true("the worker quotes the record", || {
-        worker.request_ok("GET", "/connectors?expand=status", "").contains("xyzzy")
-    });
+    let skipping = config
+        .replace(r#""topics": "orders""#, r#""topics.regex": "ord.*", "errors.tolerance": "all""#);
+    worker.request_ok("PUT", "/connectors/skipping/config", &skipping);
+    for name in ["out", "skipping"] {
+        until_true("the worker quotes the record", || {
+            let status = worker.request("GET", &format!("/connectors/{name}/status"), "");
+            status.is_some_and(|(_, body)| body.contains("xyzzy"))
+        });
+    }
     let mut browser = Browser::new(address(&setup));
-    for page in ["/connectors?name=out", "/connectors", "/"] {
+    for page in ["/connectors?name=out", "/connectors?name=skipping", "/connectors", "/"] {
         browser.await_text(page, "the reason is hidden").assert_not_contains("xyzzy");
+    }
+}
+
+#[test]
+fn statements_quote_no_masked_record_on_which_a_query_has_failed() {
+    let setup =
+        with_address("ottla.console.sql.url", 8088).set("ottla.console.masks", "orders:card");
+    let _node = setup.start();
+    topic_with(&setup, "orders", &[br#"{"card":"xyzzy"}"#]);
+    topic_with(&setup, "open", &[br#"{"card":"plugh"}"#]);
+    let settings = format!("bootstrap.servers={}\nksql.streams.state.dir=state\n", setup.address());
+    let mut server =
+        Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
+    server.start();
+    for topic in ["orders", "open"] {
+        let script = format!(
+            "CREATE STREAM {topic} (card INT) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='JSON');
+             SET 'deserialization.exception.handler' = 'org.apache.kafka.streams.errors.LogAndFailExceptionHandler';
+             CREATE MATERIALIZED VIEW {topic}_total AS SELECT SUM(card) AS total FROM {topic};"
+        );
+        server.run(&script).expect("the statements succeed");
+    }
+    let mut browser = Browser::new(address(&setup));
+    let mut assert_shown = |action: &str, statement: &str, expected: &str| {
+        // A failed query starts again, and has no cause until it fails again.
+        until_true(statement, || {
+            let fields = [("statement", statement), ("as", "csv")];
+            let page = browser.post("/queries", action, &fields);
+            page.assert_not_contains("xyzzy");
+            // The lists below the result also show causes.
+            page.html.split("Filter queries").next().is_some_and(|top| top.contains(expected))
+        });
+    };
+    for statement in [
+        "SHOW QUERIES;",
+        "SHOW QUERIES EXTENDED;",
+        "SHOW VIEWS;",
+        "EXPLAIN VIEW_ORDERS_TOTAL_1;",
+        "DESCRIBE orders;",
+        "DESCRIBE orders_total EXTENDED;",
+        "SELECT * FROM orders_total;",
+    ] {
+        assert_shown("run", statement, "the reason is hidden");
+    }
+    assert_shown("export", "SELECT * FROM orders_total;", "the reason is hidden");
+    for statement in ["SHOW QUERIES;", "SHOW VIEWS;", "SELECT * FROM open_total;"] {
+        assert_shown("run", statement, "plugh");
     }
 }
 

@@ -225,5 +225,9 @@ fn revoke_during_subscriptions(sql: &Deployment) {
         let response = reader.join().expect("the query ends");
         let is_revoked = response.is_denied() && !response.text.contains("after-revocation");
         assert!(is_revoked, "{statement} through {interface:?}: {}", response.text);
+        let is_http = matches!(interface, Interface::Http | Interface::QueryStream);
+        if is_http && !statement.starts_with("PRINT") {
+            assert!(response.text.contains(r#""error_code":40301"#), "{}", response.text);
+        }
     }
 }

@@ -120,6 +120,31 @@ fn errors_and_the_processing_log_show_nothing_of_a_hidden_topic() {
 }
 
 #[test]
+fn lookup_in_a_failed_table_quotes_no_record_of_a_hidden_source() {
+    let sql = Deployment::start(Kind::Embedded);
+    sql.create_topic("salaries", r#"{"id":1,"amount":"confidential"}"#);
+    sql.as_admin(
+        "CREATE STREAM salaries (id INT, amount INT) WITH (KAFKA_TOPIC='salaries', VALUE_FORMAT='JSON');
+         SET 'auto.offset.reset' = 'earliest';
+         SET 'deserialization.exception.handler' = 'org.apache.kafka.streams.errors.LogAndFailExceptionHandler';
+         CREATE TABLE totals AS SELECT id, SUM(amount) AS total FROM salaries GROUP BY id;",
+    );
+    sql.set_acls(vec![allow("alice", AclOperation::Read, ResourceType::Topic, "TOTALS")]);
+    // A forwarded lookup fails at once, instead of waiting for the query to recover.
+    let lookup = serde_json::json!({
+        "ksql": "SELECT * FROM totals WHERE id = 1;",
+        "requestProperties": { "request.ksql.query.pull.skip.forwarding": true },
+    });
+    let error_of = |user| {
+        let client = sql.endpoints.connect(Interface::Http, user);
+        client.request("POST", "/query", lookup.to_string()).text
+    };
+    until_true("the query fails", || error_of("admin").contains("confidential"));
+    let error = error_of("alice");
+    assert!(error.contains("may read its sources") && !error.contains("confidential"), "{error}");
+}
+
+#[test]
 fn reader_changes_only_its_own_definitions_and_hides_no_topic() {
     let sql = Deployment::start(Kind::Embedded);
     sql.create_topic("salaries", r#"{"amount":4711}"#);

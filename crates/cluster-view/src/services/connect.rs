@@ -124,7 +124,9 @@ impl Connector {
 
     /// Hides the messages of a sink's tasks if they may quote a masked record.
     pub fn hide_reasons(&mut self, masks: &Masks) {
-        if !masks.covers_any(&self.read_topics(&[])) {
+        // The inputs are unknown with `topics.regex`, and for a connector from the status topic.
+        let has_unknown_inputs = self.kind != "source" && self.topics.is_empty();
+        if masks.is_empty() || !has_unknown_inputs && !masks.covers_any(&self.read_topics(&[])) {
             return;
         }
         for status in self.tasks.iter_mut().map(|task| &mut task.status) {

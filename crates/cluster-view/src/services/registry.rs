@@ -67,6 +67,18 @@ impl Schema {
     }
 }
 
+/// Checks that the registry serves requests. A registry that denies the caller is available.
+///
+/// # Errors
+/// Fails if the registry does not respond, or responds with a server error.
+pub async fn check_available(service: &Service) -> Result<(), ServiceError> {
+    match service.check_credentials().await {
+        Err(ServiceError::AuthenticationRequired { .. }) => Ok(()),
+        Err(ServiceError::Rejected { status, .. }) if status.is_client_error() => Ok(()),
+        result => result,
+    }
+}
+
 /// Lists all subjects, sorted.
 ///
 /// # Errors

@@ -161,8 +161,8 @@ fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
             }
             ResultItem::Warning(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
-            ResultItem::Error(error) => {
-                return (bytes, Some(Err(ApiError::new(BAD_REQUEST, error))));
+            ResultItem::Error(code, error) => {
+                return (bytes, Some(Err(ApiError::new(*code, error))));
             }
         }
     }

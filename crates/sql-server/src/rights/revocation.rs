@@ -65,7 +65,7 @@ impl Permit {
         }
         let topics: Vec<_> = self.sources.iter().map(|it| it.format.topic.clone()).collect();
         let (sender, receiver) = mpsc::channel(1);
-        let failure = |message| vec![ResultItem::Error(message)];
+        let failure = |error: ApiError| vec![ResultItem::Error(error.code, error.message)];
         tokio::spawn(relay(self.rights, topics, result.rows, sender, failure));
         Ok(QueryResult { rows: RowStream::LiveGroups(receiver), ..result })
     }
@@ -78,7 +78,7 @@ pub(crate) fn guard_lines(
     lines: mpsc::Receiver<String>,
 ) -> mpsc::Receiver<String> {
     let (sender, receiver) = mpsc::channel(1);
-    let failure = |message: String| format!("error: {message}");
+    let failure = |error: ApiError| format!("error: {}", error.message);
     tokio::spawn(relay(rights, vec![topic.to_owned()], lines, sender, failure));
     receiver
 }
@@ -118,7 +118,7 @@ async fn relay<O: Output>(
     topics: Vec<String>,
     mut output: O,
     sender: mpsc::Sender<O::Item>,
-    failure: fn(String) -> O::Item,
+    failure: fn(ApiError) -> O::Item,
 ) {
     while let Ok(slot) = sender.reserve().await {
         let item = tokio::select! {
@@ -131,7 +131,7 @@ async fn relay<O: Output>(
         };
         if let Err(error) = check(&rights, &topics) {
             rights.log(&error);
-            return slot.send(failure(error.message));
+            return slot.send(failure(error));
         }
         if let Some(item) = item {
             slot.send(item);

@@ -66,8 +66,8 @@ pub(crate) enum ResultItem {
     KeyFound(usize),
     /// The query has ended for the given reason.
     Final(&'static str),
-    /// The query has failed.
-    Error(String),
+    /// The query has failed, with the code and the message of an [`ApiError`].
+    Error(u32, String),
 }
 
 impl From<ResultRow> for ResultItem {

@@ -161,7 +161,7 @@ impl Encoder {
                 ResultItem::Deletion(_)
                 | ResultItem::Progress(_)
                 | ResultItem::Final(_)
-                | ResultItem::Error(_) => String::new(),
+                | ResultItem::Error(..) => String::new(),
             };
         }
         let json = match (item, self.response_format) {
@@ -175,7 +175,7 @@ impl Encoder {
             (ResultItem::Row(row) | ResultItem::Deletion(row), _) => match self.row_content(row) {
                 Ok(content) if matches!(item, ResultItem::Row(_)) => row_object(content),
                 Ok(content) => deletion_object(content),
-                Err(message) => return self.encode_item(&ResultItem::Error(message)),
+                Err(message) => return self.encode_item(&ResultItem::Error(SERVER_ERROR, message)),
             },
             (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
@@ -195,8 +195,8 @@ impl Encoder {
             ) => {
                 return String::new();
             }
-            (ResultItem::Error(message), response_format) => {
-                let error = ApiError::new(SERVER_ERROR, message).to_json();
+            (ResultItem::Error(code, message), response_format) => {
+                let error = ApiError::new(*code, message).to_json();
                 if matches!(response_format, ResponseFormat::Objects | ResponseFormat::Protobuf) {
                     return self.encode_final(&object([("errorMessage", error)]));
                 }
@@ -298,7 +298,7 @@ mod tests {
             live.starts_with(&format!("{header},\n")) && Json::parse_exact(&live).is_ok(),
             "{live}"
         );
-        let failed = [items[0].clone(), ResultItem::Error("gone".to_owned())];
+        let failed = [items[0].clone(), ResultItem::Error(SERVER_ERROR, "gone".to_owned())];
         for response_format in
             [ResponseFormat::Objects, ResponseFormat::Protobuf, ResponseFormat::Array]
         {

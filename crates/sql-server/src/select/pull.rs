@@ -27,6 +27,7 @@ use tokio::time::Instant;
 use self::sender::ResultSender;
 use super::forward::{ForwardedRows, ReadError};
 use super::table::StoreCursor;
+use super::views::may_see_causes;
 use super::warnings::{Warning, WarningCollector};
 use super::{QueryResult, RowStream};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
@@ -48,6 +49,7 @@ const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
 const MISPARTITIONED_KEY_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const NO_HOST: &str = "no server currently hosts the key's partition";
+const HIDDEN_CAUSE: &str = "the cause is shown to users who may read its sources";
 
 pub(super) async fn run(
     server: &Arc<Server>,
@@ -167,8 +169,13 @@ impl PullExecution {
             () = client.closed() => return,
         };
         let name = &self.query.source.name;
-        let outcome =
-            outcome.map_err(|error| format!("The table {name} cannot be read now: {error}"));
+        let outcome = outcome.map_err(|error| {
+            // Another server's error is hidden too, because that server may not know the caller.
+            let is_shown = may_see_causes(&self.server, &self.session, std::slice::from_ref(name));
+            let cause = if is_shown { &error[..] } else { HIDDEN_CAUSE };
+            // The console's masks find the cause by the words before it.
+            format!("The table {name} cannot be read now: {cause}")
+        });
         result.end(outcome).await;
     }
 

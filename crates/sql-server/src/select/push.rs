@@ -145,7 +145,7 @@ impl PushExecution {
         drop(registration);
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
-            Err(message) => ResultItem::Error(message),
+            Err(message) => ResultItem::Error(SERVER_ERROR, message),
         };
         // The client may have disconnected.
         let _ = sender.send(last).await;

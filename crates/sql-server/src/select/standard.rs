@@ -29,7 +29,7 @@ use super::warnings::WarningCollector;
 use super::{
     ClientQueryDescription, QueryResult, Registration, ResultItem, RowStream, push_queries_max,
 };
-use crate::error::{ApiError, BAD_REQUEST};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
@@ -329,10 +329,11 @@ impl Client {
     async fn end(self, outcome: Outcome, is_push: bool, registration: Registration) {
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
-            Err(message) if !self.is_canceled() => ResultItem::Error(message),
+            Err(message) if !self.is_canceled() => ResultItem::Error(SERVER_ERROR, message),
             Err(_) if is_push => ResultItem::Final(super::TERMINATED),
             // Some formats omit the final message, and a partial answer must not look complete.
             Err(_) => ResultItem::Error(
+                SERVER_ERROR,
                 "The query was terminated before its result was complete.".to_owned(),
             ),
         };

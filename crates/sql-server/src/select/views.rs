@@ -27,13 +27,7 @@ impl AwaitedViews {
         names: impl IntoIterator<Item = &'n str>,
     ) -> Self {
         let names = with_inputs(server, names);
-        let may_see_causes = |rights: Rights| {
-            let metastore = server.metastore();
-            let scope = Scope::new(&rights, &metastore.engine);
-            names.iter().all(|name| scope.may_see_statement(&metastore, name))
-        };
-        let shows_causes = names.is_empty()
-            || Rights::of(server, session).is_ok_and(|rights| rights.is_none_or(may_see_causes));
+        let shows_causes = names.is_empty() || may_see_causes(server, session, &names);
         Self { names, shows_causes }
     }
 
@@ -98,6 +92,17 @@ impl AwaitedViews {
     }
 }
 
+/// Returns true if the caller may see why the queries of these tables or views fail. A cause can quote
+/// a record of their sources.
+pub(super) fn may_see_causes(server: &Server, session: &Session, names: &[String]) -> bool {
+    let may_see = |rights: Rights| {
+        let metastore = server.metastore();
+        let scope = Scope::new(&rights, &metastore.engine);
+        names.iter().all(|name| scope.may_see_statement(&metastore, name))
+    };
+    Rights::of(server, session).is_ok_and(|rights| rights.is_none_or(may_see))
+}
+
 /// Returns a future that completes with an error message once one of the named materialized views is
 /// dropped, or is replaced by one with other columns.
 pub(super) fn watch_definitions(
@@ -134,6 +139,7 @@ pub(super) fn watch_definitions(
 /// Returns why a view makes no progress.
 fn obstacle(view: &RunningView) -> Option<String> {
     let name = &view.name;
+    // The console's masks find the cause by the words before it, and hide the rest of the line.
     let cause = view.query.cause().unwrap_or_default().replace('\n', " ");
     match view.query.state() {
         "PAUSED" if cause.is_empty() => Some(format!(

@@ -3,13 +3,13 @@
 mod findings;
 mod traffic;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::balancing::Balancing;
 use ottla_cluster_view::health::{Gap, Health, Sources};
-use ottla_cluster_view::services::{Service, ServiceKind};
+use ottla_cluster_view::services::{Service, ServiceKind, registry};
 use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, controller_client, with_timeout};
 use tokio::time::timeout;
 
@@ -34,8 +34,10 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 }
 
 async fn overview(context: &RequestContext) -> Result<Markup, PageError> {
-    let (health, balancer) = join(check_health(context), fetch_balancing(context)).await;
-    let health = health?;
+    let (health, balancer, outage) =
+        join3(check_health(context), fetch_balancing(context), registry_outage(context)).await;
+    let mut health = health?;
+    health.facts.gaps.extend(outage);
     let growth = traffic::growth(context, &health.facts).await;
     Ok(html! {
         p.facts { @for phrase in health.facts.summary() { span { (phrase) } } }
@@ -54,6 +56,16 @@ async fn fetch_balancing(context: &RequestContext) -> Option<Balancing> {
         return None;
     }
     Balancing::fetch(&controller_client(context.admin()).await).await.ok()?
+}
+
+/// Checks the registry for every user, because records with a schema depend on it.
+async fn registry_outage(context: &RequestContext) -> Option<Gap> {
+    let service = context.registry_for_records()?;
+    let reason = match timeout(WAIT_TIMEOUT, registry::check_available(&service)).await {
+        Ok(result) => result.err()?.to_string(),
+        Err(_) => format!("{} did not respond within {} s", service.kind(), WAIT_TIMEOUT.as_secs()),
+    };
+    Some(Gap::fault(format_args!("schemas at {}", service.urls()), reason))
 }
 
 async fn check_health(context: &RequestContext) -> Result<Health, PageError> {

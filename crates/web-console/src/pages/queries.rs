@@ -40,16 +40,17 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 
 pub(super) async fn submit(context: &RequestContext) -> PageResult {
     let service = &context.service(ServiceKind::Sql).await?;
-    if matches!(context.action(), editor::RUN | export::EXPORT) {
-        masks::check_script(context, service).await?;
-    }
     match context.action() {
         editor::RUN => {
-            let results = editor::run(context, service).await?;
+            let causes = masks::check_script(context, service).await?;
+            let results = editor::run(context, service, &causes).await?;
             page(context, &masks::catalog(context, service).await.unwrap_or_default(), results)
                 .await
         }
-        export::EXPORT => export::submit(context, service).await,
+        export::EXPORT => {
+            let causes = masks::check_script(context, service).await?;
+            export::submit(context, service, causes).await
+        }
         _ => query::submit(context, service, context.text("id")).await,
     }
 }

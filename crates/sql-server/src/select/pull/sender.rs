@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use tokio::sync::{mpsc, oneshot};
 
+use crate::error::SERVER_ERROR;
 use crate::select::ResultItem;
 use crate::select::table::RowBatch;
 use crate::select::warnings::{Warning, WarningCollector};
@@ -97,7 +98,9 @@ impl ResultSender {
         }
         match (self.started.take(), outcome) {
             (Some(started), outcome) => drop(started.send(outcome)),
-            (None, Err(error)) => drop(self.rows.send(vec![ResultItem::Error(error)]).await),
+            (None, Err(error)) => {
+                drop(self.rows.send(vec![ResultItem::Error(SERVER_ERROR, error)]).await)
+            }
             (None, Ok(())) => {}
         }
     }

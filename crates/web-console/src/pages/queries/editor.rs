@@ -8,6 +8,7 @@ use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::text::{visible, visible_lines};
+use ottla_cluster_view_sql::masked_causes::MaskedCauses;
 use ottla_cluster_view_sql::statements::{self, Options};
 use ottla_cluster_view_sql::{StatementResult, Table};
 
@@ -65,7 +66,11 @@ pub(super) fn is_from_oldest(context: &RequestContext) -> bool {
 
 /// Runs the submitted statements and renders their results, followed by the error if a statement
 /// failed.
-pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<Markup, PageError> {
+pub(super) async fn run(
+    context: &RequestContext,
+    service: &Service,
+    causes: &MaskedCauses,
+) -> Result<Markup, PageError> {
     let seconds =
         context.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
     let options = Options {
@@ -75,7 +80,7 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
     let text = script(context);
     let script = context.console.scripts.start(&context.request.browser_id, context.text(FORM_ID));
     let on_progress = |message: &str| script.report(message);
-    let (outcomes, failure) = statements::run(service, &text, options, &on_progress).await;
+    let (outcomes, failure) = statements::run(service, &text, options, causes, &on_progress).await;
     let failure = failure.map(PageError::from);
     if outcomes.is_empty() {
         return Err(failure.unwrap_or_else(|| {

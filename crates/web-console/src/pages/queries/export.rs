@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use maud::{Markup, html};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view_sql::StatementResult;
+use ottla_cluster_view_sql::masked_causes::MaskedCauses;
 use ottla_cluster_view_sql::statements::STATEMENTS_MAX;
 use ottla_http_client::OpenBody;
 use ottla_rows::csv::BYTE_ORDER_MARK;
@@ -106,7 +107,11 @@ impl Settings {
 }
 
 /// Runs the submitted query, which only settings may precede, and responds with a file.
-pub(super) async fn submit(context: &RequestContext, service: &Service) -> PageResult {
+pub(super) async fn submit(
+    context: &RequestContext,
+    service: &Service,
+    causes: MaskedCauses,
+) -> PageResult {
     if !context.config().exports {
         return Err(PageError::forbidden(
             "Exporting results is disabled: ottla.console.export.enable is false.",
@@ -130,12 +135,13 @@ pub(super) async fn submit(context: &RequestContext, service: &Service) -> PageR
         "streamsProperties": settings.properties,
         "sessionVariables": settings.variables,
     });
-    let response = service.open("/query", &request).await?;
+    let response =
+        service.open("/query", &request).await.map_err(|error| causes.hide_in_error(error))?;
     let headers = [
         (CONTENT_TYPE, kind.media_type.to_owned()),
         (CONTENT_DISPOSITION, format!("attachment; filename=\"{}\"", kind.file_name)),
     ];
-    let body = context.stream(|sender| send(response, kind, sender).boxed())?;
+    let body = context.stream(|sender| send(response, kind, causes, sender).boxed())?;
     Ok((headers, body).into_response())
 }
 
@@ -159,6 +165,7 @@ fn terminated(statement: &str) -> String {
 async fn send(
     mut response: OpenBody,
     kind: ExportFormat,
+    causes: MaskedCauses,
     sender: ChunkSender,
 ) -> Result<(), PageError> {
     let mut decoder = Decoder::default();
@@ -166,10 +173,10 @@ async fn send(
     sender.send(kind.head).await;
     while let Some(chunk) = response.next().await.map_err(incomplete)? {
         let items = decoder.push(&chunk).map_err(incomplete)?;
-        sender.send(format_items(items, kind.format, &mut writer)?).await;
+        sender.send(format_items(items, kind.format, &causes, &mut writer)?).await;
     }
     let items = decoder.finish().map_err(incomplete)?;
-    sender.send(format_items(items, kind.format, &mut writer)?).await;
+    sender.send(format_items(items, kind.format, &causes, &mut writer)?).await;
     Ok(())
 }
 
@@ -177,6 +184,7 @@ async fn send(
 fn format_items(
     items: Vec<Item>,
     format: Format,
+    causes: &MaskedCauses,
     writer: &mut Option<RowWriter>,
 ) -> Result<String, PageError> {
     let mut rows = Vec::new();
@@ -187,7 +195,7 @@ fn format_items(
             }
             Item::Row(row) => rows.push(row),
             Item::End(reason) if reason == TERMINATED => return Err(incomplete(reason)),
-            Item::Error(message) => return Err(incomplete(message)),
+            Item::Error(message) => return Err(incomplete(causes.hide_in_message(&message))),
             _ => {}
         }
     }

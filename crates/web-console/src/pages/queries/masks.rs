@@ -3,24 +3,25 @@
 use ottla_cluster_view::records::HIDDEN_REASON;
 use ottla_cluster_view::services::sql::{self, Catalog};
 use ottla_cluster_view::services::{Service, ServiceError};
+use ottla_cluster_view_sql::masked_causes::MaskedCauses;
 use ottla_cluster_view_sql::masked_topics;
 
 use super::editor;
 use crate::error::PageError;
 use crate::request_context::RequestContext;
 
-/// Rejects the submitted script if it would expose a masked topic.
+/// Rejects the submitted script if it would expose a masked topic. Returns the filter for its results.
 pub(super) async fn check_script(
     context: &RequestContext,
     service: &Service,
-) -> Result<(), PageError> {
+) -> Result<MaskedCauses, PageError> {
     let masks = &context.config().masks;
     if masks.is_empty() {
-        return Ok(());
+        return Ok(MaskedCauses::default());
     }
     let catalog = sql::catalog(service).await?;
     let Some(topic) = masked_topics::find(&editor::script(context), masks, &catalog) else {
-        return Ok(());
+        return Ok(MaskedCauses::new(masks, &catalog));
     };
     let message = format!(
         "Nothing was run: ottla.console.masks hides fields of {topic}, which SQL would show."
