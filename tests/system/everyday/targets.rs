@@ -39,6 +39,11 @@ fn a_topic_name_is_no_pattern_and_a_pattern_skips_internal_topics() {
     assert!(deleted.status.success() && deleted.stdout.is_empty(), "{deleted:?}");
     assert!(errors(&deleted).contains("Deleted topic order.created."), "{deleted:?}");
     assert!(!topics("apache", "--delete --topic order.created").status.success());
+    for arguments in ["--delete --topic ", "--alter --partitions 2 --topic "] {
+        let empty = topics("ottla", arguments);
+        assert_eq!(empty.status.code(), Some(1), "{empty:?}");
+        assert!(errors(&empty).contains("Topic '' does not exist"), "{empty:?}");
+    }
     assert_eq!(list(), "_schemas\norder-created\nother\n");
 
     let all = topics("ottla", "--delete --topic .*");

@@ -13,7 +13,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
 
-use super::select::{ensure_found, matching};
+use super::select::{ensure_found, matching, topic_pattern};
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;
@@ -49,7 +49,10 @@ async fn selected_topics(admin: &Admin, options: &Options<'_>) -> Result<Vec<Top
     };
     let Some(id) = id else {
         let names = matching(admin, options).await?;
-        ensure_found(&names, options)?;
+        // As in Kafka, an empty name describes nothing and is not an error.
+        if topic_pattern(options)? != Some("") {
+            ensure_found(&names, options)?;
+        }
         return Ok(names.into_iter().map(TopicRef::Name).collect());
     };
     let listings = admin.list_topics(!options.has("exclude-internal")).await?;

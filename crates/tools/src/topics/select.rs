@@ -33,18 +33,14 @@ pub(super) async fn matching(
 /// Fails if `--topic` matches no topic, unless `--if-exists` is given.
 pub(super) fn ensure_found(found: &[String], options: &Options<'_>) -> Result<(), ToolError> {
     match topic_pattern(options)? {
-        Some(expression)
-            if !expression.is_empty() && found.is_empty() && !options.has("if-exists") =>
-        {
-            Err(ToolError::illegal_argument(format!(
-                "Topic '{expression}' does not exist as expected"
-            )))
-        }
+        Some(expression) if found.is_empty() && !options.has("if-exists") => Err(
+            ToolError::illegal_argument(format!("Topic '{expression}' does not exist as expected")),
+        ),
         _ => Ok(()),
     }
 }
 
 /// Returns the topic name or regular expression given with `--topic`.
-fn topic_pattern<'a>(options: &'a Options<'_>) -> Result<Option<&'a str>, EarlyExit> {
+pub(super) fn topic_pattern<'a>(options: &'a Options<'_>) -> Result<Option<&'a str>, EarlyExit> {
     if options.has("topic") { options.value("topic") } else { Ok(None) }
 }
