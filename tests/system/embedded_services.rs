@@ -86,6 +86,8 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     };
     let node = setup.start();
     is_off(&setup, &node, "ottla.sql.config");
+    let create = ["--create", "--topic", "_confluent-ksql-default__command_topic"];
+    admin(&setup).run("topics", &create).expect("the topic is created");
     node.stop();
     // With only Kafka credentials configured, every HTTP client would act with those credentials.
     for (part, prefix) in [("sql", ""), ("registry", "kafkastore.")] {
@@ -93,6 +95,8 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     }
     let node = setup.start();
     is_off(&setup, &node, "authentication.method=BASIC");
+    node.wait_for_output("SQL could not start on this node");
+    assert!(!node.output().contains("SQL is off"), "{}", node.output());
 }
 
 #[test]

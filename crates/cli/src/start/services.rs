@@ -102,7 +102,7 @@ impl EmbeddedServices {
         ];
         self.console = console::start_embedded(host, servers).await;
         self.tables = Tables::start_embedded(node, host, self.registry.as_ref()).await;
-        sql::start_queries(self.sql.as_ref(), config, node.topics());
+        sql::start_queries(self.sql.as_ref(), host, node.topics());
     }
 
     /// Returns whether the schema registry, SQL and the console are running.

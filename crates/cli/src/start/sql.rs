@@ -8,7 +8,6 @@ use std::sync::Arc;
 use anyhow::{Result, bail};
 use ottla_audit::{Auditor, Service};
 use ottla_http_server::{Address, HttpConfig, is_loopback};
-use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     LOG_DIR, LOG_DIRS, OTTLA_SQL_LISTENER, OTTLA_SQL_POSTGRES_LISTENER,
 };
@@ -217,23 +216,30 @@ pub(super) async fn start_embedded(
     Some(sql)
 }
 
-/// Resumes existing queries when the node starts, without waiting for a request. If SQL is
-/// disabled, stopped queries would go unnoticed, so a warning is logged unless the listener is
-/// explicitly set to an empty value.
-pub(super) fn start_queries(sql: Option<&Sql>, config: &ServerConfig, topics: KnownTopics) {
+/// Resumes existing queries when the node starts, without waiting for a request. Without SQL,
+/// stopped queries would go unnoticed, so a warning is logged unless the listener is explicitly set
+/// to an empty value.
+pub(super) fn start_queries(sql: Option<&Sql>, node: HostNode<'_>, topics: KnownTopics) {
     if let Some(Sql { server, .. }) = sql {
         let topic = server.command_topic();
         server.start_queries(async move { topics.wait_for(&topic).await });
         return;
     }
-    let is_needed = !config.is_configured(OTTLA_SQL_LISTENER)
-        || config.text(OTTLA_SQL_LISTENER).is_some_and(|text| !text.is_empty());
-    if let Some(topic) = topics.find("_confluent-ksql-", "_command_topic").filter(|_| is_needed) {
-        tracing::warn!(
-            topic,
-            "this cluster has SQL statements, and SQL is off on this node, so it runs none of \
-             their queries; hint: set {OTTLA_SQL_LISTENER}=localhost:8088, or leave its value \
-             empty if another server runs them"
-        );
-    }
+    let Some(topic) = topics.find("_confluent-ksql-", "_command_topic") else { return };
+    let config = node.config;
+    let (reason, remedy) = if config.text(OTTLA_SQL_LISTENER).is_some_and(|text| !text.is_empty()) {
+        ("could not start", "fix the cause in the earlier warning".to_owned())
+    } else if config.is_configured(OTTLA_SQL_LISTENER) {
+        return;
+    } else if local_client::is_secured(config, node.listening) {
+        ("is off", "give SQL a listener and credentials as in docs/security.md".to_owned())
+    } else {
+        ("is off", format!("set {OTTLA_SQL_LISTENER}=localhost:8088"))
+    };
+    tracing::warn!(
+        topic,
+        "this cluster has SQL statements, and SQL {reason} on this node, so it runs none of their \
+         queries; hint: {remedy}, or set {OTTLA_SQL_LISTENER} to an empty value if another server \
+         runs them"
+    );
 }
