@@ -65,7 +65,10 @@ fn stored_connectors_and_views_need_a_server_unless_a_user_has_stopped_them() {
     let mut server = sql_server(&setup, session);
     server.start();
     server.run_until_ok(STREAM);
-    for name in ["running", "paused", "dropped"] {
+    create_view(&server, "running");
+    let (Ok(output) | Err(output)) = tools(&setup).run("status", &[]);
+    assert!(!output.contains("without a server"), "the query is still starting: {output}");
+    for name in ["paused", "dropped"] {
         create_view(&server, name);
     }
     server.run_until_ok("PAUSE paused; DROP MATERIALIZED VIEW dropped;");
@@ -173,6 +176,38 @@ fn lag_includes_partitions_without_a_commit_except_in_kafkas_script() {
     });
     assert!(page.contains("kafka_consumergroup_lag{group=\"g\",topic=\"t\",partition=\"0\"} 2\n"));
     assert!(!page.contains("consumption_rate{group=\"silent\""), "its rate is unknown");
+}
+
+#[test]
+fn lag_metrics_include_partitions_of_which_the_coordinator_has_no_replica() {
+    let setups = [Setup::new(), Setup::new()];
+    let listeners = setups.each_ref().map(|setup| address(setup, 9464));
+    let setups = setups.into_iter().zip(listeners);
+    let setups = setups.map(|(setup, http)| setup.set("ottla.http.listener", http)).collect();
+    let cluster = Cluster::start_on(setups, Voters::Configured, "");
+    // Each broker lacks one partition with a commit, and one without.
+    for topic in ["on1", "on2"] {
+        let replicas = format!("{0},{0}", &topic[2..]);
+        cluster.tool("topics", &["--create", "--topic", topic, "--replica-assignment", &replicas]);
+    }
+    for (id, topic) in [(1, "on1"), (2, "on2")] {
+        let mut client = cluster.client(id);
+        until_true("the leader accepts records", || {
+            client.produce(topic, &[b"a", b"b", b"c"]).is_ok_and(|result| result.is_ok())
+        });
+        client.delete_records(topic, 1);
+        let reset = format!("--group g --topic {topic}:1 --reset-offsets --to-offset 0 --execute");
+        cluster.retry_tool(id, "consumer-groups", &Vec::from_iter(reset.split(' ')));
+    }
+    until_true("the coordinator reports the lag in all partitions", || {
+        let pages = listeners.iter().filter_map(|http| request(*http, "GET", "/metrics", ""));
+        let pages: String = pages.map(|(_, page)| page).collect();
+        ["on1", "on2"].into_iter().all(|topic| {
+            pages.contains(&format!("lag_sum{{group=\"g\",topic=\"{topic}\"}} 2\n"))
+                && pages
+                    .contains(&format!("lag{{group=\"g\",topic=\"{topic}\",partition=\"1\"}} 0\n"))
+        })
+    });
 }
 
 /// Waits until the status has none of [`RULES`], and has checked all stored work.

@@ -77,6 +77,7 @@ pub struct BrokerParts {
 /// Snapshots of coordinator state, for metrics.
 pub struct CoordinatorSnapshots {
     groups: Vec<GroupsSnapshot>,
+    remote_offsets: metrics::lag::RemoteOffsets,
     transactions: Vec<BTreeMap<ottla_transaction_coordinator::TxnState, usize>>,
 }
 
@@ -473,8 +474,10 @@ impl Broker {
 
     /// Collects the coordinator state that the metrics need.
     pub async fn snapshots(&self) -> CoordinatorSnapshots {
+        let groups = self.groups.snapshots().await;
         CoordinatorSnapshots {
-            groups: self.groups.snapshots().await,
+            remote_offsets: metrics::lag::RemoteOffsets::fetch(self, &groups).await,
+            groups,
             transactions: self.transactions.snapshots().await,
         }
     }
@@ -501,7 +504,8 @@ impl Broker {
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
         metrics::text::wals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;
-        metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas, &self.image())?;
+        metrics::coordinators::groups(metrics, &snapshots.groups)?;
+        metrics::lag::write(metrics, self, &snapshots.groups, &snapshots.remote_offsets)?;
         self.groups.write_metrics(metrics)?;
         metrics::shares::write(metrics, &self.share_groups, &self.dead_letters)?;
         metrics::coordinators::transactions(metrics, &snapshots.transactions)?;

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ottla_coordinator_runtime::GroupsSnapshot as Look;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
-use ottla_coordinator_runtime::{GroupsSnapshot as Look, OffsetSnapshot, consumer_lag};
-use ottla_metadata::MetadataImage;
-use ottla_replicas::ReplicaManager;
 
 /// For each group type, the states that are reported even when their count is zero.
 const GROUP_STATES: [(&str, &[&str]); 4] = [
@@ -16,16 +14,10 @@ const GROUP_STATES: [(&str, &[&str]); 4] = [
     ("streams", &["empty", "notready", "assigning", "reconciling", "stable"]),
 ];
 
-/// Writes the group counts, the operation counts and each group's lag.
-pub(crate) fn groups(
-    metrics: &mut MetricsWriter<'_>,
-    snapshots: &[Look],
-    partitions: &ReplicaManager,
-    image: &MetadataImage,
-) -> fmt::Result {
+/// Writes the group counts and the operation counts.
+pub(crate) fn groups(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt::Result {
     counts(metrics, snapshots)?;
-    write_operations(metrics, snapshots)?;
-    lag(metrics, snapshots, partitions, image)
+    write_operations(metrics, snapshots)
 }
 
 fn counts(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt::Result {
@@ -111,68 +103,6 @@ fn write_operations(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt:
         metrics.counter(&name, help, count)?;
     }
     Ok(())
-}
-
-/// A group's committed offsets in one topic.
-#[derive(Default)]
-struct TopicOffsets<'a> {
-    by_partition: BTreeMap<i32, &'a OffsetSnapshot>,
-    lag: i64,
-}
-
-/// Writes the lag in every partition of the topics in which a group has an offset or a subscription.
-fn lag(
-    metrics: &mut MetricsWriter<'_>,
-    snapshots: &[Look],
-    partitions: &ReplicaManager,
-    image: &MetadataImage,
-) -> fmt::Result {
-    let all = || snapshots.iter().flat_map(|snapshot| &snapshot.offsets);
-    let labels = |group: &str, topic: &str, index: i32| {
-        [("group", group.to_owned()), ("topic", topic.to_owned()), ("partition", index.to_string())]
-    };
-    let help = "Offset that a group has committed";
-    let offsets = all().map(|it| (labels(&it.group, &it.topic, it.partition), it.offset));
-    metrics.gauges("kafka_consumergroup_current_offset", help, offsets)?;
-
-    let mut topics: BTreeMap<(&str, &str), TopicOffsets<'_>> = BTreeMap::new();
-    for committed in all() {
-        let offsets = topics.entry((&committed.group, &committed.topic)).or_default();
-        offsets.by_partition.insert(committed.partition, committed);
-    }
-    for (group, topic) in snapshots.iter().flat_map(|snapshot| &snapshot.subscriptions) {
-        if image.topics.by_name(topic).is_some() {
-            topics.entry((group, topic)).or_default();
-        }
-    }
-    let mut lags = Vec::new();
-    for (&(group, topic), offsets) in &mut topics {
-        let Some(known) = image.topics.by_name(topic) else { continue };
-        for &index in known.partitions.keys() {
-            let committed = offsets.by_partition.get(&index).map(|committed| committed.offset);
-            if let Some(lag) = consumer_lag(partitions, topic, index, committed) {
-                offsets.lag = offsets.lag.saturating_add(lag);
-                lags.push((group, topic, index, lag));
-            }
-        }
-    }
-    let help = "Records after a group's committed offset, or all records if it has none";
-    let lags =
-        lags.into_iter().map(|(group, topic, index, lag)| (labels(group, topic, index), lag));
-    metrics.gauges("kafka_consumergroup_lag", help, lags)?;
-
-    let by_topic =
-        || topics.iter().map(|(&(group, topic), it)| ([("group", group), ("topic", topic)], it));
-    let help = "Total lag of a group on a topic, in records";
-    let sums = by_topic().map(|(labels, offsets)| (labels, offsets.lag));
-    metrics.gauges("kafka_consumergroup_lag_sum", help, sums)?;
-    let help = "Records per second that a group consumed from a topic over the last minute";
-    // The rate of a group that never commits is unknown, because it may be reading anyway.
-    let rates = by_topic().filter_map(|(labels, offsets)| {
-        let rates = offsets.by_partition.values().map(|committed| committed.rate_millis);
-        Some((labels, rates.reduce(i64::saturating_add)? as f64 / 1e3))
-    });
-    metrics.gauges("ottla_consumergroup_consumption_rate", help, rates)
 }
 
 /// Writes the number of transactional IDs in each state.

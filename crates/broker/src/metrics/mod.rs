@@ -7,6 +7,7 @@ pub mod clients;
 pub(crate) mod coordinators;
 pub mod history;
 pub mod jobs;
+pub(crate) mod lag;
 pub(crate) mod log_store;
 pub(crate) mod partitions;
 pub(crate) mod per_thread;

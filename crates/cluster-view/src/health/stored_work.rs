@@ -121,14 +121,16 @@ async fn find_idle(
     }
     let mut stored = StoredCommands::default();
     state_topic::read(admin, client, topic, &mut |record| {
-        stored.apply(record.offset, record.key_str().unwrap_or_default(), &json_value(record));
+        let key = record.key_str().unwrap_or_default();
+        stored.apply(record.offset, record.timestamp, key, &json_value(record));
     })
     .await?;
     let prefix = command_topic::group_prefix(&topic.name).expect("the topic is a command topic");
     let mut queries = stored.running();
     queries.retain(|query| {
         let id = query.group(&prefix);
-        !facts.groups.iter().any(|group| group.id == id && group.is_active())
+        !query.is_starting(facts.now_ms)
+            && !facts.groups.iter().any(|group| group.id == id && group.is_active())
     });
     Ok(queries.into_iter().map(|query| query.writes).collect())
 }

@@ -21,6 +21,9 @@ pub(crate) fn service_id(topic: &str) -> Option<&str> {
 
 const PREFIX: &str = "_confluent-ksql-";
 
+/// How long a server may take to create a query's topics and join its group.
+const START_TIMEOUT_MS: u64 = 20_000;
+
 /// A persistent query.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredQuery {
@@ -31,13 +34,24 @@ pub(crate) struct StoredQuery {
     pub(crate) writes: String,
     is_view: bool,
     is_paused: bool,
+    /// The timestamp of the command that created or last resumed the query.
+    started_ms: i64,
+}
+
+/// An accepted command.
+struct Command {
+    /// The record's key, such as `view/TOTALS/create`.
+    id: String,
+    timestamp_ms: i64,
+    /// The query that the command starts.
+    query: Option<StoredQuery>,
 }
 
 /// The accepted commands of a service.
 #[derive(Default)]
 pub(crate) struct StoredCommands {
-    /// By offset: the key, such as `view/TOTALS/create`, and the query that the command starts.
-    commands: BTreeMap<i64, (String, Option<StoredQuery>)>,
+    /// By offset.
+    commands: BTreeMap<i64, Command>,
     /// The offset after the last accepted record.
     end: i64,
 }
@@ -48,20 +62,27 @@ impl StoredQuery {
         self.application_id.clone().unwrap_or_else(|| format!("{prefix}{}", self.id))
     }
 
-    fn from_json(query: &Value) -> Option<Self> {
+    /// Returns true if a running server may not have joined the query's group yet. The server's
+    /// clock may be ahead of the caller's.
+    pub(crate) fn is_starting(&self, now_ms: i64) -> bool {
+        now_ms.abs_diff(self.started_ms) < START_TIMEOUT_MS
+    }
+
+    fn from_json(query: &Value, started_ms: i64) -> Option<Self> {
         Some(Self {
             id: query["id"].as_str()?.to_owned(),
             application_id: query["applicationId"].as_str().map(str::to_owned),
             writes: query["writes"].as_str()?.to_owned(),
             is_view: false,
             is_paused: query["isPaused"] == true,
+            started_ms,
         })
     }
 }
 
 impl StoredCommands {
     /// Applies the topic's next record.
-    pub(crate) fn apply(&mut self, offset: i64, key: &str, value: &Value) {
+    pub(crate) fn apply(&mut self, offset: i64, timestamp_ms: i64, key: &str, value: &Value) {
         let Ok(id) = serde_json::from_str::<String>(key) else { return };
         // A command that was planned without seeing the preceding command is void.
         if value["after"].as_i64().is_some_and(|after| after != self.end) {
@@ -69,14 +90,14 @@ impl StoredCommands {
         }
         self.end = offset + 1;
         let plan = &value["plan"];
-        let query = StoredQuery::from_json(&plan["query"]);
+        let query = StoredQuery::from_json(&plan["query"], timestamp_ms);
         // A record can supply the plan for a command that an early release stored without one.
         let target = value["decides"].as_i64().unwrap_or(offset);
         if !plan["refusal"].is_null() {
             self.commands.remove(&target);
         } else if target == offset {
-            self.commands.insert(offset, (id, query));
-        } else if let Some((_, planned @ None)) = self.commands.get_mut(&target) {
+            self.commands.insert(offset, Command { id, timestamp_ms, query });
+        } else if let Some(Command { query: planned @ None, .. }) = self.commands.get_mut(&target) {
             *planned = query;
         }
     }
@@ -84,7 +105,7 @@ impl StoredCommands {
     /// Returns the queries that are neither paused nor terminated.
     pub(crate) fn running(self) -> Vec<StoredQuery> {
         let mut queries: Vec<StoredQuery> = Vec::new();
-        for (id, started) in self.commands.into_values() {
+        for Command { id, timestamp_ms, query: started } in self.commands.into_values() {
             let Some((kind, rest)) = id.split_once('/') else { continue };
             let Some((name, action)) = rest.rsplit_once('/') else { continue };
             // A `PAUSE` with the name of a stream or table is stored, but fails.
@@ -102,6 +123,9 @@ impl StoredCommands {
                 ("terminate", ..) => queries.retain(|query| !is_named(query)),
                 ("pause" | "resume", ..) => {
                     for query in queries.iter_mut().filter(|query| is_named(query)) {
+                        if query.is_paused {
+                            query.started_ms = timestamp_ms;
+                        }
                         query.is_paused = kind == "pause";
                     }
                 }
@@ -123,7 +147,7 @@ mod tests {
     fn groups(records: &[(&str, Value)]) -> Vec<String> {
         let mut stored = StoredCommands::default();
         for (offset, (key, value)) in (0..).zip(records) {
-            stored.apply(offset, &json!(key).to_string(), value);
+            stored.apply(offset, 0, &json!(key).to_string(), value);
         }
         stored.running().iter().map(|query| query.group("query_")).collect()
     }
@@ -149,6 +173,26 @@ mod tests {
         assert_eq!(groups(&records[..2]), ["query_V_1"]);
         assert_eq!(groups(&records[..8]), ["query_INSERT_4"]);
         assert_eq!(groups(&records), ["query_V_1", "query_INSERT_4"]);
+    }
+
+    #[test]
+    fn query_is_starting_for_a_while_after_it_is_created_or_resumed() {
+        let plain = |after: i64| json!({"after": after, "plan": {}});
+        let records = [
+            (0, "view/OLD/create", start(0, "OLD_0", "OLD")),
+            (0, "view/RESUMED/create", start(1, "RESUMED_1", "RESUMED")),
+            (0, "pause/RESUMED/execute", plain(2)),
+            (60_000, "resume/ALL/execute", plain(3)),
+            (62_000, "view/NEW/create", start(4, "NEW_4", "NEW")),
+        ];
+        let mut stored = StoredCommands::default();
+        for (offset, (timestamp_ms, key, value)) in (0..).zip(records) {
+            stored.apply(offset, timestamp_ms, &json!(key).to_string(), &value);
+        }
+        let queries = stored.running();
+        let starting = |now_ms| Vec::from_iter(queries.iter().map(|it| it.is_starting(now_ms)));
+        assert_eq!(starting(61_000), [false, true, true]);
+        assert_eq!(starting(82_000), [false; 3]);
     }
 
     #[test]
