@@ -62,6 +62,13 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
+    /// Returns the age beyond which a copied segment must be a backfill, because its source would
+    /// otherwise have deleted it. The extra day allows for a source whose retention is late.
+    pub(crate) fn backfill_age_ms(&self) -> i64 {
+        const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+        if self.retention_ms < 0 { i64::MAX } else { self.retention_ms.saturating_add(DAY_MS) }
+    }
+
     /// Returns the age at which a segment is rolled: `segment.ms`, capped by
     /// `max.compaction.lag.ms` in a compacted log.
     pub(crate) fn roll_ms(&self) -> i64 {

@@ -50,6 +50,7 @@ struct Cutoff {
     timestamp_ms: i64,
     /// `None` if only timestamps count.
     append_ms: Option<i64>,
+    backfill_age_ms: i64,
 }
 
 impl Cutoff {
@@ -57,7 +58,8 @@ impl Cutoff {
         if segment.retention_timestamp()? >= self.timestamp_ms {
             return Ok(false);
         }
-        self.append_ms.map_or(Ok(true), |append_ms| Ok(segment.latest_time()? < append_ms))
+        let Some(append_ms) = self.append_ms else { return Ok(true) };
+        Ok(segment.latest_time(self.backfill_age_ms)? < append_ms)
     }
 
     /// Returns false if the segment's cached times show that it is kept.
@@ -196,6 +198,7 @@ impl Log {
         Cutoff {
             timestamp_ms: now_ms.saturating_sub(retention_ms),
             append_ms: hold_ms.map(|hold_ms| now_ms.saturating_sub(hold_ms)),
+            backfill_age_ms: self.config.backfill_age_ms(),
         }
     }
 

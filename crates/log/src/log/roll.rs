@@ -74,7 +74,7 @@ impl Log {
         self.active_mut().seal()?;
         // The hold for a table counts from the modification time, and must not be shortened.
         if self.config.append_hold_ms.is_some() && self.config.table_hold_ms == 0 {
-            self.active().date_back_if_copied()?;
+            self.active().date_back_if_copied(self.config.backfill_age_ms())?;
         }
         let replaced = self.segments.get(&base_offset).is_some_and(|segment| segment.bytes() > 0);
         if replaced || base_offset < self.active().base_offset() {

@@ -2,7 +2,8 @@
 //!
 //! That time is the file's modification time, which needs no stored format. A segment that was
 //! filled by copying, such as a new replica's, would get the time of the copy and be kept up to twice
-//! as long. Its timestamps apply instead, and its file is dated back when it is closed.
+//! as long. Its timestamps apply instead, and its file is dated back when it is closed. Only the
+//! copy of a backfill counts from the time of the copy, because it would otherwise expire at once.
 use super::Segment;
 use crate::error::Result;
 
@@ -13,14 +14,17 @@ impl Segment {
     }
 
     /// Returns the later of the maximum timestamp and the time of the last produced record.
-    pub(crate) fn latest_time(&self) -> Result<i64> {
+    pub(crate) fn latest_time(&self, backfill_age_ms: i64) -> Result<i64> {
         let timestamp = self.retention_timestamp()?;
-        if self.is_copy() { Ok(timestamp) } else { Ok(timestamp.max(self.modified_ms()?)) }
+        if self.is_ordinary_copy(backfill_age_ms)? {
+            return Ok(timestamp);
+        }
+        Ok(timestamp.max(self.modified_ms()?))
     }
 
     /// Gives the file of a sealed copy the time of its maximum timestamp.
-    pub(crate) fn date_back_if_copied(&self) -> Result<()> {
-        if !self.is_copy() {
+    pub(crate) fn date_back_if_copied(&self, backfill_age_ms: i64) -> Result<()> {
+        if !self.is_ordinary_copy(backfill_age_ms)? {
             return Ok(());
         }
         let timestamp = self.retention_timestamp()?;
@@ -35,7 +39,11 @@ impl Segment {
         }
     }
 
-    fn is_copy(&self) -> bool {
-        self.bytes > 0 && self.copied_bytes == self.bytes
+    /// Returns true if the whole segment was copied, and is not a backfill.
+    fn is_ordinary_copy(&self, backfill_age_ms: i64) -> Result<bool> {
+        if self.bytes == 0 || self.copied_bytes < self.bytes {
+            return Ok(false);
+        }
+        Ok(self.modified_ms()?.saturating_sub(self.retention_timestamp()?) <= backfill_age_ms)
     }
 }

@@ -21,11 +21,11 @@ fn new_disk() -> MemoryDisk {
 }
 
 /// Returns twelve batches with old timestamps, from offset 0 on.
-fn old_batches() -> impl Iterator<Item = Bytes> {
-    (0..12).map(|base_offset| {
+fn old_batches(timestamp: i64) -> impl Iterator<Item = Bytes> {
+    (0..12).map(move |base_offset| {
         let options =
             BatchOptions { base_offset, partition_leader_epoch: 0, ..BatchOptions::default() };
-        batch_with(options, &[OLD])
+        batch_with(options, &[timestamp])
     })
 }
 
@@ -54,7 +54,7 @@ fn copied_segments_expire_by_their_timestamps_and_replicated_ones_do_not() {
         for (restarts, expected) in [(false, start), (true, start_after_restart)] {
             let disk = new_disk();
             let mut log = open_small(&disk, RETENTION_MS);
-            for records in old_batches() {
+            for records in old_batches(OLD) {
                 log.append_replicated(records, LeaderEpoch(0), leader_high_watermark, NOW).unwrap();
             }
             if restarts {
@@ -64,5 +64,23 @@ fn copied_segments_expire_by_their_timestamps_and_replicated_ones_do_not() {
             }
             assert_eq!(start_after_retention(&mut log, NOW), expected, "{leader_high_watermark}");
         }
+    }
+}
+
+#[test]
+fn copy_of_a_backfill_is_held_after_the_copy() {
+    for restarts in [false, true] {
+        let disk = new_disk();
+        let mut log = open_small(&disk, RETENTION_MS);
+        for records in old_batches(NOW - 2 * 24 * 60 * 60 * 1000) {
+            log.append_fetched(records, LeaderEpoch(0), NOW).unwrap();
+        }
+        if restarts {
+            log.flush(NOW).unwrap();
+            drop(log);
+            log = open_small(&disk, RETENTION_MS);
+        }
+        assert_eq!(start_after_retention(&mut log, NOW + RETENTION_MS), 0);
+        assert_eq!(start_after_retention(&mut log, NOW + RETENTION_MS + 1), 12);
     }
 }
