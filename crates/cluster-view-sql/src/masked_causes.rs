@@ -16,8 +16,11 @@ const CAUSE_FIELDS: [&str; 3] = ["cause", "errorMessage", "errorStats"];
 const CONNECTOR_FIELDS: [&str; 2] = ["trace", "message"];
 
 /// The words around a view's name, after which the rest of the line is a cause.
-const VIEW_PHRASES: [(&str, &str); 2] =
-    [("The view ", " has failed: "), ("The view ", " is paused: ")];
+const VIEW_PHRASES: [(&str, &str); 3] = [
+    ("The view ", " has failed: "),
+    ("The view ", " is paused: "),
+    ("The view ", " is INCOMPLETE: "),
+];
 /// The words around a table's name, after which the rest of the message is a cause.
 const TABLE_PHRASE: (&str, &str) = ("The table ", " cannot be read now: ");
 
@@ -141,6 +144,7 @@ mod tests {
             "The table T cannot be read now: ?"
         );
         assert_eq!(hide("The view V is paused: a\nb"), "The view V is paused: ?\nb");
+        assert_eq!(hide("The view V is INCOMPLETE: a"), "The view V is INCOMPLETE: ?");
         for message in ["The view OPEN has failed: a", "The request has failed: a"] {
             assert_eq!(hide(message), message);
         }

@@ -54,17 +54,16 @@ fn the_failure_of_a_sink_quotes_no_masked_record() {
         setup.directory().join("out.txt").display()
     );
     worker.request_ok("PUT", "/connectors/out/config", &config);
-    let skipping = config
-        .replace(r#""topics": "orders""#, r#""topics.regex": "ord.*", "errors.tolerance": "all""#);
-    worker.request_ok("PUT", "/connectors/skipping/config", &skipping);
-    for name in ["out", "skipping"] {
+    let matching = config.replace(r#""topics": "orders""#, r#""topics.regex": "ord.*""#);
+    worker.request_ok("PUT", "/connectors/matching/config", &matching);
+    for name in ["out", "matching"] {
         until_true("the worker quotes the record", || {
             let status = worker.request("GET", &format!("/connectors/{name}/status"), "");
             status.is_some_and(|(_, body)| body.contains("xyzzy"))
         });
     }
     let mut browser = Browser::new(address(&setup));
-    for page in ["/connectors?name=out", "/connectors?name=skipping", "/connectors", "/"] {
+    for page in ["/connectors?name=out", "/connectors?name=matching", "/connectors", "/"] {
         browser.await_text(page, "the reason is hidden").assert_not_contains("xyzzy");
     }
 }

@@ -15,8 +15,10 @@ use super::record::{Content, HIDDEN, Payload};
 /// Replaces an error message about a masked topic.
 pub const HIDDEN_REASON: &str = "the reason is hidden because it may quote masked fields";
 
-/// The end of the name of SQL's processing log, and its field that quotes skipped records.
-const PROCESSING_LOG: (&str, &str) = ("ksql_processing_log", "message");
+/// The ends of the names of SQL's topics that quote skipped records: the processing log, which has
+/// them in [`QUOTING_FIELD`], and the progress topics, whose unstructured values any mask hides.
+const QUOTING_TOPICS: [&str; 2] = ["ksql_processing_log", "-ottla-progress-changelog"];
+const QUOTING_FIELD: &str = "message";
 
 /// The masks for all topics.
 #[derive(Clone, Debug, Default)]
@@ -75,7 +77,7 @@ impl Masks {
         topics.iter().any(|topic| !self.for_topic(topic).is_empty())
     }
 
-    /// Returns the masks that apply to a topic. Any mask also applies to SQL's processing log.
+    /// Returns the masks that apply to a topic. Any mask also applies to SQL's topics that quote records.
     #[must_use]
     pub fn for_topic(&self, topic: &str) -> MaskedFields {
         let matches = |name: &str| {
@@ -83,8 +85,8 @@ impl Masks {
         };
         let own = self.masks.iter().filter(|(name, _)| matches(name));
         let paths = own.flat_map(|(_, path)| [Some(path.clone()), other_row_image(path)]);
-        let (log, field) = PROCESSING_LOG;
-        let quotes = (!self.is_empty() && topic.ends_with(log)).then(|| field.to_owned());
+        let is_quoting = QUOTING_TOPICS.iter().any(|end| topic.ends_with(end));
+        let quotes = (!self.is_empty() && is_quoting).then(|| QUOTING_FIELD.to_owned());
         MaskedFields { paths: paths.flatten().chain(quotes).collect() }
     }
 }

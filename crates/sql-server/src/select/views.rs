@@ -80,6 +80,8 @@ impl AwaitedViews {
                 continue;
             };
             if let Some(reason) = view.omission(server).await {
+                // The console's masks hide the rest of the line.
+                let reason = reason.replace('\n', " ");
                 warnings.push(format!("The view {name} is INCOMPLETE: {reason}"));
             }
             let obstacle = obstacle(&view).filter(|_| view.has_caught_up());
