@@ -19,7 +19,7 @@ use crate::broker::Broker;
 /// How long a scrape waits for another broker. Prometheus gives up after 10 seconds by default.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The log start offsets and high watermarks of the consumed partitions that have no local replica.
+/// The log start offsets and high watermarks of the consumed partitions without a local in-sync replica.
 pub(crate) struct RemoteOffsets(BTreeMap<TopicPartition, Range<i64>>);
 
 impl RemoteOffsets {
@@ -37,7 +37,7 @@ impl RemoteOffsets {
     }
 }
 
-/// Returns the consumed partitions that have no local replica, by leader.
+/// Returns the consumed partitions without a local in-sync replica, by leader.
 fn remote_partitions(
     broker: &Broker,
     snapshots: &[GroupsSnapshot],
@@ -48,7 +48,7 @@ fn remote_partitions(
     for name in names {
         let Some(topic) = image.topics.by_name(name) else { continue };
         for (&index, partition) in topic.partitions.iter() {
-            if broker.replicas.get(name, index).is_none() {
+            if !partition.isr.contains(&broker.node_id) {
                 let request = (TopicPartition::new(name, index), LeaderEpoch::NONE);
                 by_leader.entry(partition.leader).or_default().push(request);
             }
@@ -110,10 +110,13 @@ pub(crate) fn write(
     let mut lags = Vec::new();
     for (&(group, topic), offsets) in &mut topics {
         let Some(known) = image.topics.by_name(topic) else { continue };
-        for &index in known.partitions.keys() {
+        for (&index, partition) in known.partitions.iter() {
             let committed = offsets.by_partition.get(&index).map(|committed| committed.offset);
-            let lag = consumer_lag(&broker.replicas, topic, index, committed)
-                .or_else(|| remote.lag(topic, index, committed));
+            let lag = if partition.isr.contains(&broker.node_id) {
+                consumer_lag(&broker.replicas, topic, index, committed)
+            } else {
+                remote.lag(topic, index, committed)
+            };
             if let Some(lag) = lag {
                 offsets.lag = Some(offsets.lag.unwrap_or(0).saturating_add(lag));
                 lags.push((group, topic, index, lag));

@@ -75,9 +75,11 @@ pub(crate) async fn list_offsets(
     }
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut searches = Vec::new();
+    // Brokers ask for the lag metrics, and may already fetch every topic.
+    let is_from_broker = context.is_from_broker(broker);
     for topic in &request.topics {
-        let may_describe =
-            context.is_allowed(broker, Operation::Describe, ResourceType::Topic, &topic.name);
+        let may_describe = is_from_broker
+            || context.is_allowed(broker, Operation::Describe, ResourceType::Topic, &topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
             let index = partition.partition_index;
