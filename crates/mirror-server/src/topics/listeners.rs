@@ -13,6 +13,8 @@ use ottla_mirror::protocol::Finding;
 
 use super::strictness::{BROKER_SETTINGS, Stricter};
 
+/// Names the listener on which a broker in ZooKeeper mode serves its controller.
+const CONTROL_PLANE_LISTENER: &str = "control.plane.listener.name";
 const TLS_VERSIONS: &str = "ssl.enabled.protocols";
 
 /// The listeners on which a setting has an effect.
@@ -35,17 +37,17 @@ const SETTINGS: [(&str, Scope, Stricter); 15] = [
     ("max.connection.creation.rate", Scope::All, Stricter::Lower),
     ("max.connections", Scope::All, Stricter::Lower),
     ("sasl.enabled.mechanisms", Scope::Sasl, Stricter::Fewer),
-    ("sasl.kerberos.principal.to.local.rules", KERBEROS, Stricter::Other),
+    ("sasl.kerberos.principal.to.local.rules", KERBEROS, Stricter::Pattern),
     ("sasl.kerberos.service.name", KERBEROS, Stricter::OtherIfSet),
     ("sasl.oauthbearer.clock.skew.seconds", OAUTH, Stricter::Lower),
     ("sasl.oauthbearer.expected.audience", OAUTH, Stricter::Fewer),
     ("sasl.oauthbearer.expected.issuer", OAUTH, Stricter::Pattern),
-    ("sasl.oauthbearer.sub.claim.name", OAUTH, Stricter::Other),
+    ("sasl.oauthbearer.sub.claim.name", OAUTH, Stricter::Pattern),
     ("sasl.server.max.receive.size", Scope::Sasl, Stricter::Lower),
     ("ssl.cipher.suites", Scope::Tls, Stricter::Fewer),
     ("ssl.client.auth", Scope::Tls, Stricter::Required),
     (TLS_VERSIONS, Scope::Tls, Stricter::Fewer),
-    ("ssl.principal.mapping.rules", Scope::OnlyTls, Stricter::Other),
+    ("ssl.principal.mapping.rules", Scope::OnlyTls, Stricter::Pattern),
 ];
 
 /// A listener that is not a controller's.
@@ -57,8 +59,13 @@ struct Listener<'a> {
     layers: Layers<'a>,
 }
 
-/// Reports what the destination's listeners reject and the source's client listeners accept.
-pub(super) fn differences(source: &Values, destination: Layers<'_>) -> Vec<Finding> {
+/// Reports what the destination's listeners reject and the source's client listeners accept. `hidden`
+/// names the settings whose values the source does not show, as Kafka does with a mechanism's prefix.
+pub(super) fn differences(
+    source: &Values,
+    hidden: &[String],
+    destination: Layers<'_>,
+) -> Vec<Finding> {
     let needed = [LISTENERS.name(), LISTENER_SECURITY_PROTOCOL_MAP.name()];
     if !needed.into_iter().all(|name| source.contains_key(name)) {
         return vec![Finding::unchecked(
@@ -71,10 +78,10 @@ pub(super) fn differences(source: &Values, destination: Layers<'_>) -> Vec<Findi
     for there in theirs.iter().filter(|listener| listener.is_for_clients) {
         let candidates = || ours.iter().filter(|here| here.protocol == there.protocol);
         let closest = match candidates().find(|here| here.name == there.name) {
-            Some(here) => Some(here.stricter_than(there)),
+            Some(here) => Some(here.stricter_than(there, hidden)),
             None => candidates()
                 .filter(|here| here.is_for_clients)
-                .map(|here| here.stricter_than(there))
+                .map(|here| here.stricter_than(there, hidden))
                 .min_by_key(Vec::len),
         };
         findings.extend(closest.unwrap_or_else(|| {
@@ -98,11 +105,13 @@ impl<'a> Listener<'a> {
     fn all(layers: Layers<'a>) -> Vec<Self> {
         let endpoints = uppercase(layers, LISTENERS);
         let controllers = uppercase(layers, CONTROLLER_LISTENER_NAMES);
+        let control_plane = layers.first_value(CONTROL_PLANE_LISTENER).map(|name| name.trim());
         let protocols = uppercase(layers, LISTENER_SECURITY_PROTOCOL_MAP);
         let inter_broker = uppercase(layers, INTER_BROKER_LISTENER_NAME);
         let names: Vec<_> = list_items(&endpoints)
             .filter_map(|endpoint| Some(endpoint.split_once("://")?.0))
             .filter(|name| !list_items(&controllers).any(|controller| controller == *name))
+            .filter(|name| !control_plane.is_some_and(|it| it.eq_ignore_ascii_case(name)))
             .collect();
         let listeners = names.iter().filter_map(|&name| {
             let mut pairs = list_items(&protocols).filter_map(|pair| pair.split_once(':'));
@@ -118,7 +127,7 @@ impl<'a> Listener<'a> {
     }
 
     /// Compares this listener with a source listener that has the same security protocol.
-    fn stricter_than(&self, source: &Self) -> Vec<Finding> {
+    fn stricter_than(&self, source: &Self, hidden: &[String]) -> Vec<Finding> {
         let mechanisms = source.value(SASL_ENABLED_MECHANISMS.name(), None).to_ascii_uppercase();
         let is_sasl = self.protocol.starts_with("SASL_");
         let findings = SETTINGS.into_iter().filter_map(|(name, scope, stricter)| {
@@ -129,13 +138,22 @@ impl<'a> Listener<'a> {
                 Scope::Sasl => is_sasl,
                 Scope::Mechanism(needed) => is_sasl && list_items(&mechanisms).any(|it| it == needed),
             };
-            if !applies || !self.overrides(name) && !source.overrides(name) && is_broker_wide(name) {
+            if !applies {
                 return None;
             }
-            let variants = if name == CONNECTIONS_MAX_REAUTH_MS.name() {
-                list_items(&mechanisms).map(Some).collect()
-            } else {
-                vec![None]
+            if hidden.iter().any(|key| source.is_override(key, name)) {
+                return Some(Finding::unchecked(format!(
+                    "The source's listener {} has {name}, but does not show its value.",
+                    source.name
+                )));
+            }
+            if !self.overrides(name) && !source.overrides(name) && is_broker_wide(name) {
+                return None;
+            }
+            let variants = match scope {
+                Scope::Mechanism(mechanism) => vec![Some(mechanism)],
+                _ if name == CONNECTIONS_MAX_REAUTH_MS.name() => list_items(&mechanisms).map(Some).collect(),
+                _ => vec![None],
             };
             let (there, here) = variants
                 .into_iter()
@@ -153,10 +171,14 @@ impl<'a> Listener<'a> {
 
     /// Returns true if a setting is set with this listener's prefix, for any mechanism.
     fn overrides(&self, name: &str) -> bool {
-        let prefix = format!("listener.name.{}.", self.name.to_ascii_lowercase());
         let Layers { broker, cluster, file } = self.layers;
         let mut keys = [broker, cluster, Some(file)].into_iter().flatten().flat_map(Values::keys);
-        keys.any(|key| key.starts_with(&prefix) && key.ends_with(name))
+        keys.any(|key| self.is_override(key, name))
+    }
+
+    fn is_override(&self, key: &str, name: &str) -> bool {
+        let prefix = format!("listener.name.{}.", self.name.to_ascii_lowercase());
+        key.starts_with(&prefix) && key.ends_with(name)
     }
 
     /// Returns the effective value of a setting, or an empty string.
@@ -188,7 +210,8 @@ mod tests {
     const MAP: &str = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,A:SASL_SSL,B:SASL_SSL,\
                        C:SSL,CONTROLLER:SSL controller.listener.names=CONTROLLER";
 
-    /// Returns the names of the stricter settings. Spaces separate each broker's settings.
+    /// Returns the names of the stricter settings. Spaces separate each broker's settings, and the
+    /// source hides those whose value is `?`.
     fn stricter(source: &str, destination: &str) -> Vec<String> {
         let [source, destination] = [source, destination].map(|settings| {
             let pairs = MAP.split(' ').chain(settings.split(' '));
@@ -196,7 +219,12 @@ mod tests {
             Values::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
         });
         let layers = Layers { broker: None, cluster: None, file: &destination };
-        differences(&source, layers).into_iter().filter_map(|finding| finding.setting).collect()
+        let (hidden, source): (Values, Values) =
+            source.into_iter().partition(|(_, value)| value == "?");
+        differences(&source, &Vec::from_iter(hidden.into_keys()), layers)
+            .into_iter()
+            .filter_map(|finding| finding.setting)
+            .collect()
     }
 
     #[test]
@@ -220,6 +248,26 @@ mod tests {
             stricter("listeners=C://:1 ssl.enabled.protocols=", "listeners=C://:1"),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn control_plane_listener_is_ignored() {
+        let source = "listeners=PLAINTEXT://:1,C://:2 control.plane.listener.name=C";
+        assert_eq!(stricter(source, "listeners=PLAINTEXT://:1"), [""; 0]);
+    }
+
+    #[test]
+    fn setting_with_a_mechanism_prefix_is_compared_unless_it_is_hidden() {
+        const NAME: &str = "sasl.oauthbearer.expected.audience";
+        let with = |audience: &str| {
+            format!(
+                "listeners=A://:1 sasl.enabled.mechanisms=OAUTHBEARER \
+                 listener.name.a.oauthbearer.{NAME}={audience}"
+            )
+        };
+        assert_eq!(stricter(&with("kafka"), &with("other")), [NAME]);
+        assert_eq!(stricter(&with("kafka"), &with("kafka")), [""; 0]);
+        assert_eq!(stricter(&with("?"), &with("kafka")), [""; 0]);
     }
 
     #[test]

@@ -110,13 +110,15 @@ pub(super) async fn broker_settings(
         ));
         return Ok(findings);
     };
+    let hidden = entries.iter().filter(|entry| entry.is_sensitive && entry.value.is_none());
+    let hidden: Vec<_> = hidden.map(|entry| entry.name.clone()).collect();
     let mut source: Values =
         entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect();
     split_timestamp_limit(&mut source, "log.");
     let values = link.host.broker.values();
     findings.extend(broker_differences(&source, values.layers()));
     findings.extend(address_limit_differences(&source, values.layers()));
-    findings.extend(listeners::differences(&source, values.layers()));
+    findings.extend(listeners::differences(&source, &hidden, values.layers()));
     findings.extend(topic_default_differences(&source, values.layers()));
     Ok(findings)
 }
