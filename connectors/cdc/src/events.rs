@@ -11,10 +11,15 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connectors_common::tolerance::Tolerance;
 
+use crate::aliases::Aliases;
 use crate::config::CdcConfig;
 use crate::envelope::{Operation, envelope_schema};
 use crate::masks::Mask;
 use crate::naming::Naming;
+
+/// Minimum number of hexadecimal digits with which the hashes of a table's keys are distinct in
+/// practice.
+const KEY_HASH_DIGITS_MIN: usize = 20;
 
 /// A column that appears in events. A key column that the filters exclude appears only in record
 /// keys and comes after all other columns.
@@ -53,6 +58,7 @@ impl TableEvents {
         config: &CdcConfig,
         schema: &str,
         name: &str,
+        aliases: &Aliases,
         columns: Vec<EventColumn>,
         key: &[String],
         source: Arc<Schema>,
@@ -62,7 +68,9 @@ impl TableEvents {
         let named = |part: &str| naming.schema(&format!("{topic}.{part}"));
         let table = format!("{schema}.{name}");
         check_field_names(naming, &table, &columns)?;
-        let masked = |column| with_mask(config, &table, column, key);
+        let masked = |column: EventColumn| {
+            with_mask(config, &aliases.names(schema, name, &column.name), column, key)
+        };
         let columns: Vec<_> = columns.into_iter().map(masked).collect::<Result<_, _>>()?;
         let field = |column: &EventColumn| {
             Field::new(naming.field(&column.name), Arc::clone(&column.schema))
@@ -84,7 +92,7 @@ impl TableEvents {
         let shown = columns
             .iter()
             .map(|(column, _)| column)
-            .filter(|column| config.filter.has_column(schema, name, &column.name));
+            .filter(|column| config.filter.has_column(schema, name, &column.name, aliases));
         let row = Schema::structure(shown.map(field).collect());
         let value = Arc::new(Schema { optional: true, ..row.named(&named("Value")) });
         Ok(TableEvents {
@@ -284,15 +292,15 @@ fn check_field_names(
     Ok(())
 }
 
-/// Looks up a column's mask and records it in the column's schema.
+/// Looks up the mask for a column's names, and records it in the column's schema.
 fn with_mask(
     config: &CdcConfig,
-    table: &str,
+    names: &[String],
     mut column: EventColumn,
     key: &[String],
 ) -> Result<(EventColumn, Option<Mask>), ConnectError> {
-    let full = format!("{table}.{}", column.name);
-    let Some(mask) = config.masks.for_column(&full, &column.schema)? else {
+    let full = &names[0];
+    let Some(mask) = config.masks.for_column(names, &column.schema)? else {
         return Ok((column, None));
     };
     if matches!(mask, Mask::Asterisks(_)) && key.contains(&column.name) {
@@ -300,6 +308,18 @@ fn with_mask(
             "column {full} is part of the key, so masking it would give all rows the same key: \
              use column.mask.hash.v2, or list other columns in message.key.columns"
         )));
+    }
+    let is_short = column.length.is_some_and(|length| length < KEY_HASH_DIGITS_MIN);
+    if matches!(mask, Mask::Hash(_)) && is_short && key.contains(&column.name) {
+        if config.keys.has_first_format() {
+            let message = format!(
+                "the hashes of key column {full} are cut to its length, so different rows can \
+                 share a key; hint: a new connector keeps the whole hash"
+            );
+            ottla_connect_warnings::warn(&message, &message);
+        } else {
+            column.length = None;
+        }
     }
     let schema = Arc::make_mut(&mut column.schema);
     mask.describe(schema);

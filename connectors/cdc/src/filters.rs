@@ -3,7 +3,11 @@
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Settings, invalid};
+use ottla_connect_warnings as warnings;
 use ottla_connectors_common::regex::anchored_pattern;
+
+use crate::aliases::Aliases;
+use crate::masks::Masks;
 
 /// Regular expressions that match whole names, ignoring case.
 pub struct NamePatterns {
@@ -39,6 +43,15 @@ impl NamePatterns {
         self.regexes.iter().any(|regex| regex.is_match(name).unwrap_or(false))
     }
 
+    fn matches_any(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.matches(name))
+    }
+
+    /// Returns each expression with its text.
+    fn iter(&self) -> impl Iterator<Item = (&str, &Regex)> {
+        self.items.iter().map(String::as_str).zip(&self.regexes)
+    }
+
     /// Returns the expressions that match none of `names`.
     pub fn unmatched(&self, names: &[String]) -> Vec<&str> {
         let is_unmatched =
@@ -47,6 +60,11 @@ impl NamePatterns {
             self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_unmatched(regex));
         unmatched.map(|(item, _)| item.as_str()).collect()
     }
+}
+
+/// Returns true if an expression is a plain name. A dot counts as a separator.
+fn is_plain(item: &str) -> bool {
+    !item.replace("\\.", ".").contains(['*', '+', '?', '|', '[', '{', '\\'])
 }
 
 /// Splits a list of regular expressions at its commas. `\,` is a comma within an expression.
@@ -99,6 +117,22 @@ impl NameFilter {
     }
 }
 
+/// A column of the database.
+#[derive(Clone, Copy)]
+pub struct KnownColumn<'a> {
+    pub schema: &'a str,
+    pub table: &'a str,
+    pub name: &'a str,
+    pub aliases: &'a Aliases,
+    pub is_table_captured: bool,
+}
+
+impl KnownColumn<'_> {
+    fn names(&self) -> Vec<String> {
+        self.aliases.names(self.schema, self.table, self.name)
+    }
+}
+
 /// Selects the tables and columns to capture.
 pub struct Filter {
     schemas: NameFilter,
@@ -137,15 +171,78 @@ impl Filter {
 
     /// Returns true if `table.include.list` consists of plain names. A dot counts as a separator.
     pub fn names_each_table(&self) -> bool {
-        let is_plain = |item: &String| {
-            !item.replace("\\.", ".").contains(['*', '+', '?', '|', '[', '{', '\\'])
-        };
-        !self.tables.include.is_empty() && self.tables.include.items.iter().all(is_plain)
+        let include = &self.tables.include;
+        !include.is_empty() && include.items.iter().all(|item| is_plain(item))
     }
 
-    /// Returns true if the column is captured.
-    pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
-        self.columns.matches(&format!("{schema}.{table}.{column}"))
+    /// Returns true if `table.exclude.list` matches the table.
+    pub fn excludes_table(&self, schema: &str, table: &str) -> bool {
+        self.tables.exclude.matches(&format!("{schema}.{table}"))
+    }
+
+    /// Returns true if `table.exclude.list` has the table's plain name. Such an entry means one
+    /// table, and follows it through a rename. A wildcard means a kind of name, such as `.*_tmp`,
+    /// which a table gives up when it is renamed.
+    pub fn excludes_table_by_name(&self, qualified: &str) -> bool {
+        let mut patterns = self.tables.exclude.iter();
+        patterns.any(|(item, regex)| is_plain(item) && regex.is_match(qualified).unwrap_or(false))
+    }
+
+    /// Returns true if one of the column's names is included, and none is excluded.
+    pub fn has_column(&self, schema: &str, table: &str, column: &str, aliases: &Aliases) -> bool {
+        let NameFilter { include, exclude, .. } = &self.columns;
+        (include.is_empty() && exclude.is_empty())
+            || self.shows(&aliases.names(schema, table, column))
+    }
+
+    fn shows(&self, names: &[String]) -> bool {
+        let NameFilter { include, exclude, .. } = &self.columns;
+        (include.is_empty() || include.matches_any(names)) && !exclude.matches_any(names)
+    }
+
+    /// Checks that the patterns that exclude or mask columns have an effect, and warns about plain
+    /// names that match nothing. `columns` lists all known columns. It is not consumed if there are
+    /// no such patterns.
+    ///
+    /// # Errors
+    /// Fails if a pattern matches no column, but would hide a published column if it began with the
+    /// schema or the table.
+    pub fn check_hidden_columns<'a>(
+        &self,
+        masks: &Masks,
+        columns: impl Iterator<Item = KnownColumn<'a>> + Clone,
+    ) -> Result<(), ConnectError> {
+        let lists = std::iter::once(&self.columns.exclude).chain(masks.hiding_patterns());
+        let mut unmatched = Vec::new();
+        for (item, regex) in lists.flat_map(NamePatterns::iter) {
+            let matches = |name: &str| regex.is_match(name).unwrap_or(false);
+            if columns.clone().any(|column| column.names().iter().any(|name| matches(name))) {
+                continue;
+            }
+            let is_meant = |column: &KnownColumn<'_>| {
+                (matches(column.name) || matches(&format!("{}.{}", column.table, column.name)))
+                    && self.shows(&column.names())
+                    && !masks.hiding_patterns().any(|masked| masked.matches_any(&column.names()))
+            };
+            if let Some(KnownColumn { schema, table, name, .. }) =
+                columns.clone().filter(|column| column.is_table_captured).find(is_meant)
+            {
+                return Err(ConnectError::config(format!(
+                    "the pattern {item} excludes or masks no column, so {schema}.{table}.{name} \
+                     would be published; hint: a pattern must match the whole name, including \
+                     {schema}"
+                )));
+            }
+            unmatched.extend(is_plain(item).then_some(item));
+        }
+        const SUBJECT: &str = "unmatched column patterns";
+        if unmatched.is_empty() {
+            warnings::resolve(SUBJECT);
+        } else {
+            let names = unmatched.join(" and ");
+            warnings::warn(SUBJECT, format!("there is no column {names} to exclude or mask"));
+        }
+        Ok(())
     }
 
     /// Returns the schema and table include patterns that match none of the given tables, as

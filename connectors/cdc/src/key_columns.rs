@@ -1,19 +1,28 @@
-//! The columns of a table's record keys. Performs no I/O.
+//! The columns and the format of a table's record keys. Performs no I/O.
+//!
+//! Keys are stored data, so a connector keeps the format with which it has started. In the first
+//! format, custom key columns have the table's order, and a conversion can give different rows the
+//! same key. The offsets of a connector that uses the second format say so.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Settings, invalid};
+use ottla_connect_api::json::Json;
 
 use crate::filters::NamePatterns;
 use crate::keys::{KEY_COLUMNS, KEY_ORDER, mode};
+
+/// Offset field that holds the format of the keys, unless it is the first.
+const FORMAT: &str = "key_format";
 
 /// Custom key columns that override the tables' primary keys (`message.key.columns`).
 pub struct KeyColumns {
     listed: Vec<KeyColumn>,
     order: Option<Order>,
+    has_first_format: bool,
 }
 
 /// The order of a custom key's fields, which determines the record's partition. Debezium uses the
-/// listed order. Earlier releases used the table's, so an unchanged configuration keeps it.
+/// listed order.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
     Listed,
@@ -69,7 +78,25 @@ impl KeyColumns {
             "table" => Some(Order::Table),
             _ => None,
         };
-        Ok(KeyColumns { listed: names, order })
+        Ok(KeyColumns { listed: names, order, has_first_format: true })
+    }
+
+    /// Selects the format of the keys from the connector's stored offset, if it has one.
+    pub fn resume(&mut self, offset: Option<&Json>) {
+        self.has_first_format = offset.is_some_and(|offset| offset.get(FORMAT).is_none());
+        if !self.has_first_format {
+            self.order.get_or_insert(Order::Listed);
+        }
+    }
+
+    /// Returns true if the connector has written keys in the first format.
+    pub fn has_first_format(&self) -> bool {
+        self.has_first_format
+    }
+
+    /// Returns the field that each of the connector's stored offsets must have.
+    pub fn offset_field(&self) -> Option<(String, Json)> {
+        (!self.has_first_format).then(|| (FORMAT.to_owned(), Json::Integer(2)))
     }
 
     /// Returns a table's key columns: the custom columns if there are any, and otherwise `primary`.

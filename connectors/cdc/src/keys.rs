@@ -113,9 +113,10 @@ pub fn common() -> Vec<ConfigKey> {
         low(
             "skipped.operations",
             ConfigType::List,
-            "Operations to skip: any of c, u, d and t, or none.",
+            "Operations to skip: any of c, u, d and t, or none. If it is not set, a truncation \
+             produces a delete for each row instead of a truncate event.",
         )
-        .or("t"),
+        .or(""),
         text("decimal.handling.mode", "How decimal values are represented.").or("precise").check(
             |name, value| checks::one_of_any_case(name, value, &["precise", "double", "string"]),
         ),
@@ -128,7 +129,7 @@ pub fn common() -> Vec<ConfigKey> {
         text(
             KEY_ORDER,
             "Order of the custom key columns: listed, as in Debezium, or table. If it is not set, \
-             they have the table's order, with a warning where the two differ.",
+             a new connector uses the listed order, and an existing connector keeps its order.",
         )
         .or("")
         .check(|name, value| checks::one_of_any_case(name, value, &["", "listed", "table"])),

@@ -8,12 +8,15 @@
 //! - `metadata`: warnings about optional metadata that is requested but not produced
 //! - `filters`, `key_columns`, `masks`, `naming` (pure): captured tables and columns, custom keys,
 //!   column masking, topic and schema names
+//! - `aliases` (pure): the other names under which filters and masks match a column
 //! - `events`, `envelope` (pure): change events and their common parts
 //! - `representations` (pure): schemas and values for numbers, times, binary data and geometries
+//! - `removals` (pure): requests to delete the rows that the log does not list
 //! - `signals`: requests to a running source
-//! - `incremental` (pure): the incremental snapshots that signals request
+//! - `incremental` (pure): the incremental snapshots that signals or the source request
 //! - `attempts`: retry backoff between a reader's connection attempts
 
+pub mod aliases;
 pub mod attempts;
 pub mod config;
 pub mod envelope;
@@ -25,6 +28,7 @@ pub mod keys;
 mod masks;
 mod metadata;
 pub mod naming;
+pub mod removals;
 pub mod representations;
 pub mod signals;
 #[cfg(test)]

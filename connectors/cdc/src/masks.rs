@@ -196,19 +196,32 @@ impl Masks {
                 masks.push((mask, NamePatterns::new(key, columns)?));
             }
         }
-        // Masking takes precedence over truncation.
-        masks.sort_by_key(|(mask, _)| matches!(mask, Mask::Truncate(_)));
         Ok(Masks(masks))
     }
 
-    /// Returns the mask for a column whose values have this schema.
+    /// Returns the patterns of the masks that hide whole values.
+    pub(crate) fn hiding_patterns(&self) -> impl Iterator<Item = &NamePatterns> {
+        let hiding = self.0.iter().filter(|(mask, _)| !matches!(mask, Mask::Truncate(_)));
+        hiding.map(|(_, patterns)| patterns)
+    }
+
+    /// Returns the mask for a column that has these names and whose values have this schema.
+    /// Masking takes precedence over truncation, and then an earlier name over a later name.
     ///
     /// # Errors
     /// Fails if a mask is configured for the column but its values are not strings.
-    pub fn for_column(&self, column: &str, schema: &Schema) -> Result<Option<&Mask>, ConnectError> {
-        let Some((mask, _)) = self.0.iter().find(|(_, names)| names.matches(column)) else {
-            return Ok(None);
-        };
+    pub fn for_column(
+        &self,
+        names: &[String],
+        schema: &Schema,
+    ) -> Result<Option<&Mask>, ConnectError> {
+        let matching = self.0.iter().filter_map(|(mask, patterns)| {
+            Some((mask, names.iter().position(|name| patterns.matches(name))?))
+        });
+        let first =
+            matching.min_by_key(|(mask, index)| (matches!(mask, Mask::Truncate(_)), *index));
+        let Some((mask, _)) = first else { return Ok(None) };
+        let column = &names[0];
         match mask {
             _ if schema.kind == SchemaType::String => Ok(Some(mask)),
             // A named bytes schema holds decimals or bit strings, which must not be truncated.
@@ -245,8 +258,9 @@ mod tests {
         .expect("valid");
         let text = Schema::new(SchemaType::String);
         let masked = |column: &str, value: &str| {
-            let mask =
-                masks.for_column(&format!("public.users.{column}"), &text).expect("a text column");
+            let mask = masks
+                .for_column(&[format!("public.users.{column}")], &text)
+                .expect("a text column");
             match mask.expect("a mask").apply(&Value::String(value.to_owned()), Some(20)) {
                 Value::String(text) => text,
                 other => panic!("{other}"),
@@ -258,13 +272,14 @@ mod tests {
         assert_eq!(masked("name", "ann").len(), 20);
         assert_eq!(masked("old", "ann").len(), 20);
         assert_ne!(masked("name", "ann"), masked("name", "bob"));
-        let bytes_mask = masks.for_column("public.users.photo", &Schema::new(SchemaType::Bytes));
+        let bytes_mask =
+            masks.for_column(&["public.users.photo".to_owned()], &Schema::new(SchemaType::Bytes));
         let photo = Value::Bytes(b"abcde"[..].into());
         let truncated = bytes_mask.expect("bytes").expect("a mask").apply(&photo, None);
         assert_eq!(truncated, Value::Bytes(b"abc"[..].into()));
         let number = Schema::new(SchemaType::Int32);
-        assert!(masks.for_column("public.users.email", &number).is_err());
-        assert_eq!(masks.for_column("public.users.id", &number), Ok(None));
+        assert!(masks.for_column(&["public.users.email".to_owned()], &number).is_err());
+        assert_eq!(masks.for_column(&["public.users.id".to_owned()], &number), Ok(None));
     }
 
     #[test]

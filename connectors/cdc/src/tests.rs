@@ -5,12 +5,15 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::{Schema, SchemaType, Value};
+use ottla_connect_api::json::Json;
 use ottla_connect_warnings::Warnings;
 
+use crate::aliases::Aliases;
 use crate::attempts::{Attempts, reading_resumed};
 use crate::config::CdcConfig;
 use crate::envelope::Operation;
 use crate::events::{EventColumn, TableEvents};
+use crate::filters::KnownColumn;
 use crate::keys;
 
 fn config(pairs: &[(&str, &str)]) -> Result<CdcConfig, ConnectError> {
@@ -31,7 +34,7 @@ fn table(pairs: &[(&str, &str)], names: &[&str]) -> Result<TableEvents, ConnectE
         placeholder: None,
     });
     let key = config.keys.key("s", "t", names.iter().copied(), &["id".to_owned()])?;
-    TableEvents::new(&config, "s", "t", columns.collect(), &key, schema(false))
+    TableEvents::new(&config, "s", "t", &Aliases::default(), columns.collect(), &key, schema(false))
 }
 
 #[test]
@@ -149,4 +152,81 @@ async fn a_retried_error_is_reported_until_reading_resumes() {
     assert_eq!(warnings.list().len(), 1);
     warnings.scope(async { reading_resumed() }).await;
     assert!(warnings.list().is_empty());
+}
+
+/// Builds the table `s.t`, whose only column is a `varchar(4)` named `code`.
+fn coded_table(config: &CdcConfig, aliases: &Aliases, key: &[String]) -> TableEvents {
+    let schema = Arc::new(Schema::new(SchemaType::String));
+    let name = "code".to_owned();
+    let column = EventColumn { name, schema: schema.clone(), length: Some(4), placeholder: None };
+    TableEvents::new(config, "s", "t", aliases, vec![column], key, schema).unwrap()
+}
+
+#[test]
+fn filters_and_masks_match_aliases() {
+    let mut aliases = Aliases::default();
+    aliases.add_table("s", "parent");
+    aliases.rename_columns(&[("pin", "code")]);
+    for (pairs, expected) in [
+        (&[("column.exclude.list", "s.parent.code")][..], "Struct{}"),
+        (&[("column.exclude.list", "s.parent.pin")], "Struct{}"),
+        (&[("column.include.list", "s.t.pin")], "Struct{code=1234}"),
+        (
+            &[("column.mask.with.1.chars", "s.t.pin"), ("column.truncate.to.3.chars", "s.t.code")],
+            "Struct{code=*}",
+        ),
+    ] {
+        let table = coded_table(&config(pairs).unwrap(), &aliases, &[]);
+        let row = table.masked(vec![Value::String("1234".to_owned())]);
+        assert_eq!(Value::Struct(row).to_string(), expected, "{pairs:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_pattern_without_its_schema_is_rejected_only_if_the_column_is_published() {
+    let aliases = Aliases::default();
+    for (patterns, is_table_captured, is_accepted, warning_count) in [
+        ("s.users.ssn", true, true, 0),
+        ("users.ssn", true, false, 0),
+        ("ssn|card", true, false, 0),
+        ("users.ssn", false, true, 1),
+        ("users.ssn,s.users.ssn", true, true, 1),
+        ("s.users.snn", true, true, 1),
+        (".*password", true, true, 0),
+    ] {
+        for setting in ["column.exclude.list", "column.mask.with.3.chars"] {
+            let CdcConfig { filter, masks, .. } = config(&[(setting, patterns)]).unwrap();
+            let column = KnownColumn {
+                schema: "s",
+                table: "users",
+                name: "ssn",
+                aliases: &aliases,
+                is_table_captured,
+            };
+            let warnings = Warnings::new("task");
+            let check = async { filter.check_hidden_columns(&masks, [column].into_iter()) };
+            assert_eq!(warnings.scope(check).await.is_ok(), is_accepted, "{patterns}");
+            assert_eq!(warnings.list().len(), warning_count, "{patterns}");
+        }
+    }
+}
+
+#[test]
+fn only_a_new_connector_gets_whole_hashes_and_the_listed_key_order() {
+    let pairs =
+        [("column.mask.hash.v2.MD5.with.salt.s", "s.t.code"), ("message.key.columns", "s.u:b,a")];
+    let start = |offset: Option<&Json>| {
+        let mut config = config(&pairs).unwrap();
+        config.keys.resume(offset);
+        let table = coded_table(&config, &Aliases::default(), &["code".to_owned()]);
+        let key = table.key(&[Value::String("1234".to_owned())]).value.to_string();
+        let order = config.keys.key("s", "u", ["a", "b"].into_iter(), &[]).unwrap().concat();
+        let offset = Json::Object(config.keys.offset_field().into_iter().collect());
+        (key.len() - "Struct{code=}".len(), order, offset)
+    };
+    let new = start(None);
+    assert_eq!((new.0, new.1.as_str()), (32, "ba"));
+    assert_eq!(start(Some(&new.2)), new);
+    let empty = Json::Object(Vec::new());
+    assert_eq!(start(Some(&empty)), (4, "ab".to_owned(), empty));
 }

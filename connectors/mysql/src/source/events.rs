@@ -125,8 +125,9 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableName { database, table } = name;
         let key = record_key(config, name, definition)?;
-        let is_shown =
-            |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
+        let is_shown = |column: &Column| {
+            config.cdc.filter.has_column(database, table, &column.name, &Default::default())
+        };
         let all = definition.columns.iter().enumerate();
         let (shown, hidden): (Vec<_>, Vec<_>) = all.partition(|(_, column)| is_shown(column));
         let in_key = hidden.into_iter().filter(|(_, column)| key.contains(&column.name));
@@ -154,7 +155,15 @@ impl Table {
         }
         warn_about_defaults(name, &columns);
         let source = Arc::clone(&sources.schema);
-        let events = TableEvents::new(&config.cdc, database, table, described, &key, source)?;
+        let events = TableEvents::new(
+            &config.cdc,
+            database,
+            table,
+            &Default::default(),
+            described,
+            &key,
+            source,
+        )?;
         let mut uncertain_labels = labels::uncertain(definition);
         uncertain_labels.retain(|(index, _)| {
             let logged = map.and_then(|map| map.columns.get(*index));

@@ -234,8 +234,8 @@ mod tests {
         let filter = config.expect("valid").cdc.filter;
         assert!(filter.has_table("public", "orders") && filter.has_table("shop", "items"));
         assert!(!filter.has_table("public", "orders2") && !filter.has_table("shop", "secret"));
-        assert!(!filter.has_column("public", "orders", "card"));
-        assert!(filter.has_column("public", "orders", "id"));
+        assert!(!filter.has_column("public", "orders", "card", &Default::default()));
+        assert!(filter.has_column("public", "orders", "id", &Default::default()));
         assert_eq!(
             filter.unmatched([("public", "orders")].into_iter()),
             ["table.include.list=Shop\\..*"]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connectors_cdc::aliases::Aliases;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
 use ottla_connectors_common::tolerance::Tolerance;
@@ -54,10 +55,11 @@ impl Table {
         config: &SourceConfig,
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, columns, .. } = &facts.definition;
-        let (included, excluded): (Vec<_>, Vec<_>) = columns
-            .iter()
-            .enumerate()
-            .partition(|(_, column)| config.cdc.filter.has_column(schema, name, &column.name));
+        let aliases = Aliases::default();
+        let (included, excluded): (Vec<_>, Vec<_>) =
+            columns.iter().enumerate().partition(|(_, column)| {
+                config.cdc.filter.has_column(schema, name, &column.name, &aliases)
+            });
         let key_only = excluded.into_iter().filter(|(_, column)| key.contains(&column.name));
         let mut columns = Vec::new();
         let mut described = Vec::new();
@@ -88,7 +90,7 @@ impl Table {
             });
         }
         let source = Arc::new(source_schema());
-        let events = TableEvents::new(&config.cdc, schema, name, described, key, source)?
+        let events = TableEvents::new(&config.cdc, schema, name, &aliases, described, key, source)?
             .with_skipped_events(&config.cdc);
         let lacks_key = columns.iter().any(|column| column.is_key && !column.is_in_identity);
         Ok(Table {
