@@ -1,5 +1,7 @@
 //! Finds values that a type would round. Databases do so without an error. Performs no I/O.
 
+use ottla_connectors_common::time::{self, DAY_US};
+
 /// The limit of a numeric or temporal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precision {
@@ -45,6 +47,48 @@ impl Precision {
             }
         })
     }
+
+    /// Returns a number that is equal for two values exactly if the type stores them as one value,
+    /// or `None` if `text` is neither a number nor a time. MariaDB `truncates_times`, whereas the
+    /// other databases round them.
+    pub fn stored(self, text: &str, truncates_times: bool) -> Option<i128> {
+        let text = text.split('\'').nth(1).unwrap_or(text);
+        let float = || text.parse::<f64>().ok();
+        Some(match self {
+            Precision::Day => instant_us(text)?.div_euclid(DAY_US).into(),
+            Precision::Scale(scale) if text.contains(':') => {
+                let unit_us = 10_i64.pow(6 - scale.clamp(0, 6).unsigned_abs());
+                let half_us = if truncates_times { 0 } else { unit_us / 2 };
+                (instant_us(text)? + half_us).div_euclid(unit_us).into()
+            }
+            Precision::Scale(scale) => unscaled(text, scale)?,
+            Precision::Float => (float()? as f32).to_bits().into(),
+            Precision::Double => float()?.to_bits().into(),
+            Precision::ScaledFloat(scale) => (mysql_round(float()?, scale) as f32).to_bits().into(),
+            Precision::ScaledDouble(scale) => mysql_round(float()?, scale).to_bits().into(),
+        })
+    }
+}
+
+/// Parses a timestamp, a date, or a time on the first day of 1970.
+fn instant_us(text: &str) -> Option<i64> {
+    let local = text.trim_end_matches(" +00");
+    time::local_timestamp_us(local)
+        .or_else(|| Some(text.parse::<jiff::Timestamp>().ok()?.as_microsecond()))
+        .or_else(|| time::local_timestamp_us(&format!("1970-01-01 {local}")))
+}
+
+/// Rounds a number half away from zero, and returns its digits.
+fn unscaled(text: &str, scale: i32) -> Option<i128> {
+    let (mantissa, exponent) = split_exponent(text);
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let number: i128 = format!("{whole}{fraction}").parse().ok()?;
+    let shift = scale.checked_add(exponent)?.checked_sub(fraction.len().try_into().ok()?)?;
+    let factor = 10_i128.checked_pow(shift.unsigned_abs())?;
+    if shift >= 0 {
+        return number.checked_mul(factor);
+    }
+    Some(number.checked_add(number.signum() * (factor / 2))? / factor)
 }
 
 /// Rounds a number with MySQL's arithmetic, which turns 1.14 into 1.1400000000000001.
@@ -91,6 +135,34 @@ fn scale_of(text: &str) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::Precision::{Day, Double, Float, Scale, ScaledDouble, ScaledFloat};
+
+    #[test]
+    fn values_that_are_stored_as_one_have_the_same_number() {
+        for (precision, value, same, different) in [
+            (Scale(2), "-1.235", "-1.24", "-1.234"),
+            (Scale(2), "1e-7", "0", "5e-3"),
+            (
+                Scale(0),
+                "'2024-02-29 23:59:59.5'",
+                "2024-03-01 00:00:00 +00",
+                "2024-02-29 23:59:59.4",
+            ),
+            (
+                Scale(0),
+                "2024-02-29T12:00:00.1Z",
+                "2024-02-29T13:00:00+01:00",
+                "2024-02-29T12:00:01Z",
+            ),
+            (Scale(1), "10:00:00.11", "10:00:00.1", "10:00:00.15"),
+            (Day, "2024-02-29 23:00:00", "2024-02-29", "2024-03-01"),
+            (Float, "16777217", "16777216", "16777218"),
+        ] {
+            let stored = |text| precision.stored(text, false).expect(text);
+            assert_eq!(stored(value), stored(same), "{value}");
+            assert_ne!(stored(value), stored(different), "{value}");
+        }
+        assert_eq!(Scale(0).stored("10:00:00.9", true), Scale(0).stored("10:00:00", true));
+    }
 
     #[test]
     fn values_that_would_be_rounded_are_found() {

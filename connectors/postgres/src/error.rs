@@ -96,14 +96,40 @@ impl PgError {
         }
     }
 
-    /// Converts the error to a retriable or fatal task error.
+    /// Returns true if a row's values caused the error, so the statement may succeed with other
+    /// rows.
+    pub fn is_row_error(&self) -> bool {
+        // Invalid values, constraint violations, view check options, and exceptions raised by
+        // triggers.
+        ["22", "23", "44", "P0"].iter().any(|class| self.code().starts_with(class))
+    }
+
+    /// Converts the error to a retriable or fatal task error. Text that may quote a row appears only
+    /// in the sensitive message.
     pub fn into_connect(self, action: &str) -> ConnectError {
-        let message = format!("{action}: {self}");
+        let complete = format!("{action}: {self}");
         if self.is_transient() {
-            return ConnectError::retriable(message);
+            return ConnectError::retriable(complete);
         }
-        let cause = ConnectError::with_class("org.postgresql.util.PSQLException", self.to_string());
-        ConnectError::connect(message).caused_by(cause)
+        let text = self.text_without_values();
+        let error = ConnectError::connect(format!("{action}: {text}"));
+        let error =
+            if self.is_row_error() { error.with_sensitive_message(complete) } else { error };
+        error.caused_by(ConnectError::with_class("org.postgresql.util.PSQLException", text))
+    }
+
+    fn text_without_values(&self) -> String {
+        match self {
+            PgError::Server { code, message, .. } if self.is_row_error() => {
+                // The message of a violation names the constraint, and only its detail has values.
+                let is_violation = code.starts_with("23") || code.starts_with("44");
+                let message = if is_violation { message } else { "a value was rejected" };
+                format!(
+                    "{message} (SQLSTATE {code}); details are omitted because they may quote a row"
+                )
+            }
+            _ => self.to_string(),
+        }
     }
 }
 
@@ -139,3 +165,19 @@ impl fmt::Display for PgError {
 }
 
 impl std::error::Error for PgError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_appear_only_in_the_sensitive_message() {
+        let mut violation = PgError::server("23514", "violates check constraint positive");
+        violation.set(b'D', "Failing row contains (1, SECRET).");
+        for error in [violation, PgError::server("22P02", "invalid input syntax: SECRET")] {
+            let error = error.into_connect("cannot write");
+            assert!(!error.trace().contains("SECRET"), "{error}");
+            assert!(error.revealed().message.contains("SECRET"));
+        }
+    }
+}

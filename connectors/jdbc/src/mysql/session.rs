@@ -10,6 +10,8 @@ const ALREADY_EXISTS: [u16; 2] = [1050, 1060];
 /// Error codes for a row that is too large, fails a view's check option, or has a geometry with the
 /// wrong SRID.
 const ROW_ERRORS: [u16; 3] = [1118, 1369, 3643];
+/// Codes of row errors whose message names a column, constraint or limit, but quotes no value.
+const WITHOUT_VALUES: [u16; 10] = [1048, 1153, 1264, 1265, 1364, 1406, 1451, 1452, 3819, 4025];
 
 /// A connection to MySQL or MariaDB.
 pub struct MySql {
@@ -57,7 +59,12 @@ impl DatabaseError for MySqlError {
     }
 
     fn into_task_error(self, action: &str) -> ConnectError {
-        self.into_connect(action)
+        if !matches!(self, MySqlError::Server { .. }) || WITHOUT_VALUES.contains(&self.code()) {
+            return self.into_connect(action);
+        }
+        let complete = format!("{action}: {self}");
+        let error = self.without_values().into_connect(action);
+        if error.message == complete { error } else { error.with_sensitive_message(complete) }
     }
 }
 

@@ -10,13 +10,19 @@ use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
 use super::session::{MySql, cell};
 use super::{debezium_types, literals, types};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, InsertMode, KeyMode, Run, SinkColumn, SinkConfig,
-    SinkDialect, WriteError, statements,
+    Action, ColumnChange, ColumnTimes, ExistingColumn, InsertMode, KeyMode, Run, SinkColumn,
+    SinkConfig, SinkDialect, WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
 /// Error code for a table that does not exist.
 const NO_SUCH_TABLE: u16 = 1146;
+/// Error code for a value that a unique index already has.
+const DUPLICATE_ENTRY: u16 = 1062;
+
+/// An expression that fails when it is evaluated, and its error code.
+const FAILURE: &str = "(SELECT NULL UNION ALL SELECT NULL)";
+const FAILURE_CODE: u16 = 1242;
 
 /// Statements that set the session's time zone to its current offset, such as `+02:00`, and restore
 /// it afterwards.
@@ -32,7 +38,6 @@ const NULL: usize = 3;
 const KEY: usize = 4;
 const DEFAULT: usize = 5;
 const EXTRA: usize = 6;
-const COMMENT: usize = 8;
 
 /// Column indexes in the result of `SHOW INDEX`.
 const INDEX_NAME: usize = 2;
@@ -96,6 +101,10 @@ impl SinkDialect for MySql {
         literals::literal(value, schema, kind)
     }
 
+    fn truncates_times(&self) -> bool {
+        self.connection.flavor() == Flavor::MariaDb
+    }
+
     async fn begin_session(&mut self, config: &SinkConfig) -> Result<(), MySqlError> {
         // Without strict mode, the server truncates long strings. Without NO_AUTO_VALUE_ON_ZERO, a
         // key of 0 would be auto-incremented.
@@ -116,36 +125,50 @@ impl SinkDialect for MySql {
             let is_filled =
                 matches!(row.get(DEFAULT), Some(Some(_))) || !cell(row, EXTRA).is_empty();
             // A primary key column cannot be made nullable.
-            let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
+            let is_not_null = cell(row, NULL) == "NO" && cell(row, KEY) != "PRI";
             let kind = cell(row, TYPE).to_lowercase();
-            let precision = types::precision_of(&kind);
-            (
-                cell(row, NAME).to_owned(),
-                ExistingColumn { kind, is_required, is_identity: false, precision },
-            )
+            // The other collations ignore at least trailing spaces.
+            let is_exact =
+                ["_nopad_bin", "_0900_bin"].map(|end| cell(row, COLLATION).ends_with(end));
+            let is_text = ["char", "text"].map(|end| types::base(&kind).ends_with(end));
+            let column = ExistingColumn {
+                is_required: is_not_null && !is_filled,
+                rejects_null: is_not_null && !cell(row, EXTRA).contains("auto_increment"),
+                is_loose: is_text.contains(&true) && !is_exact.contains(&true),
+                has_row_security: false,
+                is_identity: false,
+                precision: types::precision_of(&kind),
+                kind,
+            };
+            (cell(row, NAME).to_owned(), column)
         };
         Ok(rows.iter().map(column).collect())
     }
 
-    async fn drop_not_null_sql(
+    async fn alter_column_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
         column: &str,
+        change: &ColumnChange,
     ) -> Result<String, MySqlError> {
         // MODIFY requires the full column definition.
         let rows = self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
-        let found = rows.iter().find(|row| cell(row, NAME).eq_ignore_ascii_case(column));
+        let found = rows.iter().find(|row| cell(row, NAME) == column);
         // If the column was just dropped, the statement fails and the writer reloads the metadata.
-        let (kind, collation, comment) = found.map_or(("INT", "", ""), |row| {
-            (cell(row, TYPE), cell(row, COLLATION), cell(row, COMMENT))
-        });
-        let collate = if collation.is_empty() { "" } else { "COLLATE" };
-        let column = quotes.name(column);
-        let comment = comment.replace('\\', "\\\\").replace('\'', "''");
-        Ok(format!(
-            "ALTER TABLE {table} MODIFY {column} {kind} {collate} {collation} NULL COMMENT '{comment}'"
-        ))
+        let kind = found.map_or("INT", |row| cell(row, TYPE));
+        let created = self.connection.query(&format!("SHOW CREATE TABLE {table}")).await?;
+        let start = format!("  {} {kind}", Quotes(Some(Self::QUOTE)).name(column));
+        let mut lines = created.iter().flat_map(|row| cell(row, 1).lines());
+        let attributes = lines.find_map(|line| line.strip_prefix(&start)).unwrap_or_default();
+        let attributes = attributes.trim_end_matches(',');
+        let definition = match change {
+            ColumnChange::Nullable => {
+                format!("{kind}{}", attributes.replacen(" NOT NULL", " NULL", 1))
+            }
+            ColumnChange::Type(wider) => format!("{wider}{attributes}"),
+        };
+        Ok(format!("ALTER TABLE {table} MODIFY {} {definition}", quotes.name(column)))
     }
 
     async fn table_warning(
@@ -191,24 +214,37 @@ impl MySql {
     async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         // Omit the statement, because row values must not appear in the task's status.
         let rejected = |error: MySqlError| {
-            WriteError::from_row_error(
-                error,
-                &format!("cannot write to {}", quotes.table(&run.table)),
-            )
+            if error.code() == FAILURE_CODE && matches!(run.action, Action::Upsert | Action::Change)
+            {
+                return WriteError::collision(
+                    &run.table,
+                    "both keys are equal in the column's collation, or both rows in a unique index",
+                    "give the key a binary collation, or drop the other unique index",
+                );
+            }
+            let action = format!("cannot write to {}", quotes.table(&run.table));
+            WriteError {
+                is_collision: error.code() == DUPLICATE_ENTRY && run.action.updates(),
+                ..WriteError::from_row_error(error, &action)
+            }
         };
         let mut rows = run.rows.as_slice();
         let bytes_max = self.connection.statement_bytes_max();
         while let [row, ..] = rows {
             let values = values(row);
+            let update =
+                || statements::update(quotes, run, &values) + &exact_key(quotes, run, &values);
             let (sql, count) = match run.action {
-                Action::Update => (statements::update(quotes, run, &values), 1),
+                Action::Update => (update(), 1),
                 Action::Change if self.has_row(quotes, run, &values).await.map_err(rejected)? => {
-                    (statements::update(quotes, run, &values), 1)
+                    (update(), 1)
                 }
                 Action::Change => insert(quotes, run, &rows[..1], bytes_max),
                 // Delete row by row. A single statement would choose its own order and could
                 // violate foreign keys.
-                Action::Delete => (statements::delete(quotes, run, &values), 1),
+                Action::Delete => {
+                    (statements::delete(quotes, run, &values) + &exact_key(quotes, run, &values), 1)
+                }
                 Action::Insert | Action::Upsert => insert(quotes, run, rows, bytes_max),
             };
             self.run(&sql).await.map_err(rejected)?;
@@ -225,7 +261,8 @@ impl MySql {
         values: &[&str],
     ) -> Result<bool, MySqlError> {
         let table = quotes.table(&run.table);
-        let condition = statements::condition(quotes, run, values);
+        let condition =
+            statements::condition(quotes, run, values) + &exact_key(quotes, run, values);
         let sql = format!("SELECT 1 FROM {table}{condition} LIMIT 1 FOR UPDATE");
         Ok(!self.connection.query(&sql).await?.is_empty())
     }
@@ -233,6 +270,37 @@ impl MySql {
 
 fn values(row: &[Option<String>]) -> Vec<&str> {
     row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect()
+}
+
+/// Builds the end of a `WHERE` clause that excludes keys that are equal only in their collation.
+fn exact_key(quotes: Quotes, run: &Run, values: &[&str]) -> String {
+    let mut sql = String::new();
+    for (column, value) in
+        run.keys_and_others().0.iter().zip(values).filter(|(key, _)| key.is_loose)
+    {
+        let name = quotes.name(&column.name);
+        // A CHAR column does not store trailing spaces.
+        let trim = if types::base(&column.kind) == "char" { "RTRIM" } else { "" };
+        sql += &format!(
+            " AND CAST(CONVERT({name} USING utf8mb4) AS BINARY) = CAST({trim}({value}) AS BINARY)"
+        );
+    }
+    sql
+}
+
+/// Builds the assignment that makes an upsert fail if it has found the row of another key. An
+/// upsert cannot specify its key: it updates the first row that any unique index matches.
+fn key_guard(quotes: Quotes, keys: &[SinkColumn]) -> String {
+    let is_same = |column: &SinkColumn| {
+        let name = quotes.name(&column.name);
+        if column.is_loose {
+            format!("CAST({name} AS BINARY)<=>CAST(VALUES({name}) AS BINARY)")
+        } else {
+            format!("{name}<=>VALUES({name})")
+        }
+    };
+    let conditions: Vec<String> = keys.iter().map(is_same).collect();
+    format!("{0}=IF({1},{0},{FAILURE})", quotes.name(&keys[0].name), conditions.join(" AND "))
 }
 
 /// Builds an `INSERT` for as many rows as fit in `bytes_max`, but at least one. Returns the
@@ -249,7 +317,7 @@ fn insert(
             let (keys, others) = run.keys_and_others();
             let set = |column: &SinkColumn| format!("{0}=VALUES({0})", quotes.name(&column.name));
             let sets: Vec<String> =
-                if others.is_empty() { keys } else { others }.iter().map(set).collect();
+                [key_guard(quotes, keys)].into_iter().chain(others.iter().map(set)).collect();
             format!(" ON DUPLICATE KEY UPDATE {}", sets.join(","))
         }
     };
@@ -267,22 +335,11 @@ fn insert(
     (sql, count)
 }
 
-/// Checks the unique indexes against the key. A MySQL upsert cannot specify its key: it updates the
-/// first row that any unique index matches.
+/// Checks that a unique index finds the row of a key.
 fn index_warning(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
-    let column = |name: &&str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-    let is_key = |name: &&str| column(name).is_some_and(|column| column.is_key);
-    let keys = columns.iter().filter(|column| column.is_key).count();
-    let covers_other_columns = |names: &[&str]| {
-        names.iter().any(|name| column(name).is_some())
-            && names.iter().filter(|name| is_key(name)).count() < keys
+    let is_key = |name: &&str| {
+        columns.iter().any(|column| column.is_key && column.name.eq_ignore_ascii_case(name))
     };
-    if let Some((index, _)) = unique.iter().find(|(_, names)| covers_other_columns(names)) {
-        return Some(format!(
-            "an upsert overwrites a row with a different key if that row has the same values \
-             in the unique index {index}"
-        ));
-    }
     let has_key = unique.values().any(|names| names.iter().all(is_key));
     (!has_key)
         .then(|| "there is no unique index on the key columns: each upsert adds a row".to_owned())
@@ -300,7 +357,8 @@ mod tests {
         );
         let sql = |bytes_max| insert(Quotes(Some('`')), &run, &run.rows, bytes_max);
         let two = "INSERT INTO `s`.`t` (`id`,`a`,`b`) VALUES (1,2,3),(4,5,6) \
-                   ON DUPLICATE KEY UPDATE `a`=VALUES(`a`),`b`=VALUES(`b`)";
+                   ON DUPLICATE KEY UPDATE `id`=IF(`id`<=>VALUES(`id`),`id`,(SELECT NULL UNION ALL SELECT NULL)),\
+                   `a`=VALUES(`a`),`b`=VALUES(`b`)";
         assert_eq!(sql(two.len()), (two.to_owned(), 2));
         assert_eq!([0, two.len() - 1, 1000].map(|bytes_max| sql(bytes_max).1), [1, 1, 3]);
     }
@@ -315,16 +373,10 @@ mod tests {
     }
 
     #[test]
-    fn indexes_that_break_upserts_are_reported() {
+    fn keys_without_a_unique_index_are_reported() {
         let columns = statements::example(Action::Upsert, &[]).columns;
-        let warning = |other: &[&'static str]| {
-            index_warning(
-                &BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]),
-                &columns,
-            )
-        };
-        assert!(warning(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
-        assert_eq!([warning(&["id", "a"]), warning(&["counted"])], [None, None]);
-        assert!(super::index_warning(&BTreeMap::new(), &columns).is_some());
+        let warning = |names| index_warning(&BTreeMap::from([("index", names)]), &columns);
+        assert_eq!(warning(vec!["ID"]), None);
+        assert!(warning(vec!["id", "a"]).is_some());
     }
 }

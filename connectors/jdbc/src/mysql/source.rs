@@ -18,8 +18,8 @@ use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};
 
 use super::session::{MySql, cell};
 use crate::source::{
-    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect,
-    TableType, TimeKind,
+    Clock, ColumnRole, NumericMapping, OpenTransaction, Origin, Row, RowTime, SourceColumn,
+    SourceDialect, TableType, TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -31,6 +31,8 @@ const CONVERTIBLE_SECONDS: Range<i64> = 86_400..i32::MAX as i64 - 86_400;
 impl SourceDialect for MySql {
     type Form = ColumnType;
     const NO_TIME: &'static str = "0";
+    const READ_UNCOMMITTED: Option<&'static str> =
+        Some("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let names = columns.iter().map(|(name, _)| QUOTES.name(name));
@@ -75,6 +77,11 @@ impl SourceDialect for MySql {
         let us = |index| time::timestamp_us(cell(rows.first()?, index));
         let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
         clock.ok_or_else(|| MySqlError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn open_transactions(&mut self, _: &Origin) -> Result<Vec<OpenTransaction>, MySqlError> {
+        // The list of transactions requires the PROCESS privilege.
+        Ok(Vec::new())
     }
 
     async fn auto_increment_column(
@@ -140,6 +147,7 @@ impl SourceDialect for MySql {
         &mut self,
         origin: &Origin,
         _numbers: NumericMapping,
+        _keeps_doubles: bool,
     ) -> Result<Vec<SourceColumn<ColumnType>>, MySqlError> {
         let all = self.describe(origin).await?;
         let known = all.into_iter().filter_map(|column| {

@@ -22,21 +22,39 @@ pub struct Postgres {
     pub(super) begin_sql: String,
 }
 
+/// The effect of row-level security on the rows that the user can select.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RowSecurity {
+    /// All rows are visible, or a policy for this user or its roles selects them.
+    Intended,
+    /// Only policies for all users select the rows.
+    Filtered,
+    /// No policy shows any row.
+    Denied,
+}
+
 impl Postgres {
-    /// Returns true if row-level security may hide some of a table's rows from this user. `table`
-    /// is the name as written in SQL.
-    pub(super) async fn has_row_filter(&mut self, table: &str) -> Result<bool, PgError> {
+    /// Looks up the policies of a table, whose name is as written in SQL.
+    pub(super) async fn row_security(&mut self, table: &str) -> Result<RowSecurity, PgError> {
         // All rows are visible if a permissive policy and all restrictive policies are `true`.
         let sql = format!(
-            "WITH policies AS (SELECT polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS is_open \
+            "WITH policies AS (SELECT polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS is_open, \
+                 0 <> ALL (polroles) AS is_named \
                FROM pg_policy WHERE polrelid = to_regclass({0}) AND polcmd IN ('r', '*') \
                AND EXISTS (SELECT FROM unnest(polroles) r WHERE r = 0 OR pg_has_role(r, 'USAGE'))) \
-             SELECT 1 WHERE row_security_active(to_regclass({0})::oid) \
-             AND (NOT EXISTS (SELECT FROM policies WHERE polpermissive AND is_open) \
-               OR EXISTS (SELECT FROM policies WHERE NOT polpermissive AND NOT is_open))",
+             SELECT EXISTS (SELECT FROM policies WHERE polpermissive) \
+             WHERE row_security_active(to_regclass({0})::oid) \
+             AND (NOT EXISTS (SELECT FROM policies WHERE polpermissive) \
+               OR NOT EXISTS (SELECT FROM policies WHERE is_named) \
+                 AND (NOT EXISTS (SELECT FROM policies WHERE polpermissive AND is_open) \
+                   OR EXISTS (SELECT FROM policies WHERE NOT polpermissive AND NOT is_open)))",
             literal(table)
         );
-        Ok(!self.connection.query(&sql).await?.is_empty())
+        Ok(match self.connection.query(&sql).await?.concat().pop().flatten().as_deref() {
+            None => RowSecurity::Intended,
+            Some("t") => RowSecurity::Filtered,
+            Some(_) => RowSecurity::Denied,
+        })
     }
 }
 
@@ -81,9 +99,7 @@ impl Dialect for Postgres {
 
 impl DatabaseError for PgError {
     fn is_row_error(&self) -> bool {
-        // Invalid values, constraint violations, view check options, and exceptions raised by
-        // triggers.
-        ["22", "23", "44", "P0"].iter().any(|class| self.code().starts_with(class))
+        PgError::is_row_error(self)
     }
 
     fn is_already_exists(&self) -> bool {

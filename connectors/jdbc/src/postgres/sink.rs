@@ -9,16 +9,21 @@ use ottla_connectors_postgres::connection::Row;
 use ottla_connectors_postgres::error::PgError;
 use ottla_connectors_postgres::source::catalog::literal;
 
+use super::session::RowSecurity;
 use super::{Postgres, debezium_types, values};
 use crate::precision::{Precision, type_argument};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, InsertMode, Run, SinkColumn, SinkConfig, SinkDialect,
-    WriteError, statements,
+    Action, ColumnChange, ColumnTimes, ExistingColumn, InsertMode, Run, SinkColumn, SinkConfig,
+    SinkDialect, WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
 /// SQLSTATE for a null value in a `NOT NULL` column.
 const NOT_NULL_VIOLATION: &str = "23502";
+/// SQLSTATE for a value that a unique index already has.
+const UNIQUE_VIOLATION: &str = "23505";
+/// SQLSTATE with which an upsert fails if it has found the row of another key.
+const DIVISION_BY_ZERO: &str = "22012";
 /// Length to which the server truncates identifiers.
 const NAME_BYTES_MAX: usize = 63;
 
@@ -73,6 +78,10 @@ impl SinkDialect for Postgres {
         values::text(value, schema, kind)
     }
 
+    fn truncates_times(&self) -> bool {
+        false
+    }
+
     async fn begin_session(&mut self, _config: &SinkConfig) -> Result<(), PgError> {
         Ok(())
     }
@@ -83,7 +92,12 @@ impl SinkDialect for Postgres {
         let sql = format!(
             "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
              attnotnull AND NOT atthasdef AND attidentity = '', attidentity = 'a', \
-             CASE WHEN typtype = 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END \
+             CASE WHEN typtype = 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END, \
+             attnotnull AND attidentity = '' \
+               AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)), \
+             typname = 'citext' OR format_type(typbasetype, -1) LIKE '%citext' OR attcollation > 100 \
+               AND (SELECT to_jsonb(c) ->> 'collisdeterministic' = 'false' FROM pg_collation c WHERE c.oid = attcollation), \
+             row_security_active(attrelid) \
              FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
              WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(table)
@@ -98,19 +112,27 @@ impl SinkDialect for Postgres {
                     is_required: cells.next()? == "t",
                     is_identity: cells.next()? == "t",
                     precision: precision_of(&cells.next()?),
+                    rejects_null: cells.next()? == "t",
+                    is_loose: cells.next()? == "t",
+                    has_row_security: cells.next()? == "t",
                 },
             ))
         };
         Ok(self.connection.query(&sql).await?.into_iter().filter_map(column).collect())
     }
 
-    async fn drop_not_null_sql(
+    async fn alter_column_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
         column: &str,
+        change: &ColumnChange,
     ) -> Result<String, PgError> {
-        Ok(format!("ALTER TABLE {table} ALTER {} DROP NOT NULL", quotes.name(column)))
+        let change = match change {
+            ColumnChange::Nullable => "DROP NOT NULL".to_owned(),
+            ColumnChange::Type(wider) => format!("TYPE {wider}"),
+        };
+        Ok(format!("ALTER TABLE {table} ALTER {} {change}", quotes.name(column)))
     }
 
     async fn table_warning(
@@ -123,18 +145,87 @@ impl SinkDialect for Postgres {
         let searches_rows = config.deletes || config.insert_mode == InsertMode::Update;
         let warning = "updates and deletes miss the rows that row-level security hides; \
                        hint: give the user BYPASSRLS";
-        Ok((searches_rows && self.has_row_filter(table).await?).then(|| warning.to_owned()))
+        let may_miss = searches_rows && self.row_security(table).await? == RowSecurity::Filtered;
+        Ok(may_miss.then(|| warning.to_owned()))
     }
 
     async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         let sql = statement(quotes, run);
         let written = self.connection.execute(&sql, &run.rows).await;
-        written.map(drop).map_err(|error| WriteError {
-            lacks_unavailable_value: matches!(run.action, Action::Change | Action::Insert)
-                && error.code() == NOT_NULL_VIOLATION,
-            ..WriteError::from_row_error(error, &format!("cannot run {sql}"))
-        })
+        let affected = written.map_err(|error| rejection(error, run, &sql))?;
+        let may_be_blocked = matches!(run.action, Action::Update | Action::Delete)
+            && affected < run.rows.len() as u64
+            && run.columns[0].has_row_security;
+        if !may_be_blocked {
+            return Ok(());
+        }
+        let table = quotes.table(&run.table);
+        let is_blocked = self.is_blocked(quotes, run, affected).await;
+        let failed =
+            |error| WriteError::from_database_error(error, &format!("cannot read {table}"));
+        if is_blocked.map_err(failed)? {
+            return Err(ConnectError::data(format!(
+                "row-level security keeps this user from changing a row of {table}; hint: give \
+                 the user BYPASSRLS or a policy"
+            ))
+            .into());
+        }
+        Ok(())
     }
+}
+
+impl Postgres {
+    /// Returns true if updates or deletes have missed rows because of a policy, and not because the
+    /// rows do not exist.
+    async fn is_blocked(
+        &mut self,
+        quotes: Quotes,
+        run: &Run,
+        affected: u64,
+    ) -> Result<bool, PgError> {
+        let table = quotes.table(&run.table);
+        if self.row_security(&table).await? == RowSecurity::Denied {
+            return Ok(true);
+        }
+        let count = run.keys_and_others().0.len();
+        let placeholders = placeholders(count);
+        let placeholders: Vec<&str> = placeholders.iter().map(String::as_str).collect();
+        let condition = statements::condition(quotes, run, &placeholders) + &exact_key(quotes, run);
+        let keys: Vec<_> = run.rows.iter().map(|row| row[..count].to_vec()).collect();
+        let visible =
+            self.connection.execute(&format!("SELECT FROM {table}{condition}"), &keys).await?;
+        Ok(visible > if run.action == Action::Delete { 0 } else { affected })
+    }
+}
+
+/// Classifies the error of a run's statement.
+fn rejection(error: PgError, run: &Run, sql: &str) -> WriteError {
+    let has_guard = run.keys_and_others().0.iter().any(|column| column.is_loose);
+    if has_guard && error.code() == DIVISION_BY_ZERO {
+        let cause = "both keys are equal in the column's type or collation";
+        return WriteError::collision(&run.table, cause, "give the key the type text");
+    }
+    WriteError {
+        lacks_unavailable_value: matches!(run.action, Action::Change | Action::Insert)
+            && error.code() == NOT_NULL_VIOLATION,
+        is_collision: error.code() == UNIQUE_VIOLATION && run.action.updates(),
+        ..WriteError::from_row_error(error, &format!("cannot run {sql}"))
+    }
+}
+
+fn placeholders(count: usize) -> Vec<String> {
+    (1..=count).map(|index| format!("${index}")).collect()
+}
+
+/// Builds the end of a `WHERE` clause that excludes keys that are equal only in their collation.
+fn exact_key(quotes: Quotes, run: &Run) -> String {
+    let mut sql = String::new();
+    for (column, number) in run.keys_and_others().0.iter().zip(1..).filter(|(key, _)| key.is_loose)
+    {
+        sql +=
+            &format!(r#" AND {}::text COLLATE "C" = ${number}::text"#, quotes.name(&column.name));
+    }
+    sql
 }
 
 /// Returns the precision of a declared type. Integer types reject fractions by themselves.
@@ -152,9 +243,9 @@ fn precision_of(declared: &str) -> Option<Precision> {
 
 /// Builds the statement that is executed for each row of a run.
 fn statement(quotes: Quotes, run: &Run) -> String {
-    let placeholders: Vec<String> =
-        (1..=run.columns.len()).map(|index| format!("${index}")).collect();
+    let placeholders = placeholders(run.columns.len());
     let placeholders: Vec<&str> = placeholders.iter().map(String::as_str).collect();
+    let exact_key = exact_key(quotes, run);
     let mut insert = statements::insert(quotes, run);
     if run.columns.iter().any(|column| column.is_identity) {
         insert.push_str(" OVERRIDING SYSTEM VALUE");
@@ -164,15 +255,15 @@ fn statement(quotes: Quotes, run: &Run) -> String {
         Action::Upsert => {
             format!("{insert} VALUES ({}) {}", placeholders.join(","), conflict(quotes, run))
         }
-        Action::Update => statements::update(quotes, run, &placeholders),
-        Action::Delete => statements::delete(quotes, run, &placeholders),
+        Action::Update => statements::update(quotes, run, &placeholders) + &exact_key,
+        Action::Delete => statements::delete(quotes, run, &placeholders) + &exact_key,
         Action::Change => {
             let values = placeholders
                 .iter()
                 .zip(run.columns.iter())
                 .map(|(placeholder, column)| format!("CAST({placeholder} AS {})", column.kind));
             format!(
-                "WITH changed AS ({} RETURNING 1) {insert} SELECT {} WHERE NOT EXISTS (SELECT FROM changed) {}",
+                "WITH changed AS ({}{exact_key} RETURNING 1) {insert} SELECT {} WHERE NOT EXISTS (SELECT FROM changed) {}",
                 statements::update(quotes, run, &placeholders),
                 values.collect::<Vec<_>>().join(","),
                 conflict(quotes, run)
@@ -184,12 +275,23 @@ fn statement(quotes: Quotes, run: &Run) -> String {
 /// Builds the `ON CONFLICT` clause of an upsert.
 fn conflict(quotes: Quotes, run: &Run) -> String {
     let (keys, others) = run.keys_and_others();
-    let keys = statements::list(quotes, keys);
-    let set = |column: &SinkColumn| format!("{0}=EXCLUDED.{0}", quotes.name(&column.name));
-    match others.iter().map(set).collect::<Vec<_>>().join(",") {
-        sets if sets.is_empty() => format!("ON CONFLICT ({keys}) DO NOTHING"),
-        sets => format!("ON CONFLICT ({keys}) DO UPDATE SET {sets}"),
+    let target = format!("ON CONFLICT ({})", statements::list(quotes, keys));
+    let table = quotes.name(&run.table.name);
+    let is_same = |column: &SinkColumn| {
+        format!(r#"{table}.{0}::text COLLATE "C" = EXCLUDED.{0}::text"#, quotes.name(&column.name))
+    };
+    let conditions: Vec<String> = keys.iter().filter(|key| key.is_loose).map(is_same).collect();
+    if others.is_empty() && conditions.is_empty() {
+        return format!("{target} DO NOTHING");
     }
+    let set = |column: &SinkColumn| format!("{0}=EXCLUDED.{0}", quotes.name(&column.name));
+    let sets: Vec<String> = if others.is_empty() { keys } else { others }.iter().map(set).collect();
+    let update = format!("{target} DO UPDATE SET {}", sets.join(","));
+    if conditions.is_empty() {
+        return update;
+    }
+    // The division fails if the row has another key.
+    format!("{update} WHERE 1 / ({})::int = 1", conditions.join(" AND "))
 }
 
 #[cfg(test)]

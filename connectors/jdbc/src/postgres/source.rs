@@ -12,11 +12,12 @@ use ottla_connectors_postgres::source::types::{
 };
 
 use super::Postgres;
+use super::session::RowSecurity;
 use super::values::in_utc;
 use crate::precision::Precision;
 use crate::source::{
-    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect,
-    TableType, TimeKind,
+    Clock, ColumnRole, NumericMapping, OpenTransaction, Origin, Position, Row, RowTime,
+    SourceColumn, SourceDialect, TableType, TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -25,6 +26,9 @@ const TIMESTAMP: u32 = 1114;
 const TIMESTAMPTZ: u32 = 1184;
 /// OID of `text`, which represents the types that have no equivalent in Kafka Connect.
 const TEXT: u32 = 25;
+/// SQLSTATE for a missing privilege.
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
+const VARIABLE_SCALE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
 const QUOTES: Quotes = Quotes(Some(Postgres::QUOTE));
 
 /// A column of a table or query.
@@ -45,6 +49,7 @@ pub struct Form {
 impl SourceDialect for Postgres {
     type Form = Form;
     const NO_TIME: &'static str = "'-infinity'";
+    const READ_UNCOMMITTED: Option<&'static str> = None;
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
@@ -75,6 +80,41 @@ impl SourceDialect for Postgres {
         let us = |index: usize| time::timestamp_us(rows.last()?.get(index)?.as_deref()?);
         let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
         clock.ok_or_else(|| PgError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn open_transactions(
+        &mut self,
+        origin: &Origin,
+    ) -> Result<Vec<OpenTransaction>, PgError> {
+        // A query or view may read any table.
+        let is_read = match origin {
+            Origin::Query(_) => "true".to_owned(),
+            Origin::Table(table) => format!(
+                "(SELECT relkind NOT IN ('r', 'p') OR oid = relation FROM pg_class WHERE oid = to_regclass({}))",
+                catalog::literal(&QUOTES.table(table))
+            ),
+        };
+        // Every transaction holds a lock, even before it writes. A prepared one has no process.
+        let sql = format!(
+            "SELECT virtualtransaction, bool_or(mode = 'RowExclusiveLock' AND {is_read}), bool_or(pid IS NULL) \
+             FROM pg_locks WHERE pid IS NULL OR pid IN (SELECT pid FROM pg_stat_activity \
+               WHERE datname = current_database() AND usesysid IS NOT NULL AND pid <> pg_backend_pid()) \
+             GROUP BY 1"
+        );
+        let rows = match self.connection.query(&sql).await {
+            Err(error) if error.code() == INSUFFICIENT_PRIVILEGE => Vec::new(),
+            rows => rows?,
+        };
+        let transaction = |row: &Vec<Option<String>>| {
+            let [id, is_writing, is_prepared] = row.as_slice() else { return None };
+            Some(OpenTransaction {
+                id: id.clone()?,
+                is_writing: is_writing.as_deref() == Some("t"),
+                // Preparing a transaction can change its ID, so its age is unknown.
+                after: (is_prepared.as_deref() == Some("t")).then(Position::default),
+            })
+        };
+        Ok(rows.iter().filter_map(transaction).collect())
     }
 
     async fn auto_increment_column(&mut self, origin: &Origin) -> Result<Option<String>, PgError> {
@@ -137,7 +177,15 @@ impl SourceDialect for Postgres {
     }
 
     async fn hides_rows(&mut self, table: &TableName) -> Result<bool, PgError> {
-        self.has_row_filter(&QUOTES.table(table)).await
+        let table = QUOTES.table(table);
+        if self.row_security(&table).await? == RowSecurity::Intended {
+            return Ok(false);
+        }
+        let sql = format!(
+            "SELECT 1 FROM pg_class WHERE oid = to_regclass({}) AND (relkind = 'p' OR pg_relation_size(oid) > 0)",
+            catalog::literal(&table)
+        );
+        Ok(!self.connection.query(&sql).await?.is_empty())
     }
 
     async fn may_repeat(&mut self, table: &TableName, column: &str) -> Result<bool, PgError> {
@@ -158,6 +206,7 @@ impl SourceDialect for Postgres {
         &mut self,
         origin: &Origin,
         numbers: NumericMapping,
+        keeps_doubles: bool,
     ) -> Result<Vec<SourceColumn<Form>>, PgError> {
         if self.types.is_empty() {
             self.types = catalog::types(&mut self.connection).await?;
@@ -168,10 +217,16 @@ impl SourceDialect for Postgres {
             Origin::Query(query) => query_columns(&mut self.connection, query).await?,
             Origin::Table(table) => table_columns(&mut self.connection, table).await?,
         };
+        let has_doubles =
+            keeps_doubles || matches!(numbers, NumericMapping::BestFit | NumericMapping::All);
+        let unscaled = if has_doubles { DecimalMode::Double } else { DecimalMode::Precise };
         let known = all.into_iter().filter_map(|column| {
-            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)
-                .or_else(|| kind_of(&self.types, TEXT, -1, numbers))?;
-            let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
+            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers, unscaled)
+                .or_else(|| kind_of(&self.types, TEXT, -1, numbers, unscaled))?;
+            // Kafka Connect has no type for a decimal whose scale varies.
+            let is_named = !has_doubles && kind.schema.is(VARIABLE_SCALE_DECIMAL);
+            let schema = if is_named { (*kind.schema).clone() } else { plain(&kind.schema) };
+            let schema = Arc::new(Schema { optional: !column.is_required, ..schema });
             let is_exact_double = schema.kind == SchemaType::Float64
                 && numbers != NumericMapping::All
                 && is_numeric(&self.types, column.type_id);
@@ -299,6 +354,7 @@ fn kind_of(
     id: u32,
     modifier: i32,
     numbers: NumericMapping,
+    unscaled: DecimalMode,
 ) -> Option<ColumnConverter> {
     let is_numeric = is_numeric(types, id);
     let is_open = is_numeric && numeric(modifier).is_none();
@@ -309,7 +365,7 @@ fn kind_of(
     let (id, modifier) = number.map_or((id, modifier), |(id, _)| (*id, -1));
     let modes = Modes {
         // Without a declared scale, no single scale fits all rows.
-        decimal: if is_open { DecimalMode::Double } else { DecimalMode::Precise },
+        decimal: if is_open { unscaled } else { DecimalMode::Precise },
         time: TimeMode::Connect,
         binary: BinaryMode::Bytes,
         text_intervals: true,

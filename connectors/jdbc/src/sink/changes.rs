@@ -2,13 +2,14 @@
 //! accident. Performs no I/O.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 
 use super::config::SinkConfig;
-use super::debezium::events::fill_in_source;
+use super::debezium::events::{Handling, fill_in_source};
 use super::debezium::partitions::Partitions;
 use super::dialect::{SinkDialect, WriteError};
 use super::fields;
@@ -40,12 +41,19 @@ pub struct Batch<'a> {
     pub positions: &'a [RecordPosition],
 }
 
+/// Returns the partition that a record is from.
+pub fn partition_of(position: &RecordPosition) -> SinkPartition {
+    SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition }
+}
+
 /// The tables of the topics that a task has seen.
 #[derive(Default)]
 pub struct Routes {
     by_topic: BTreeMap<String, TableName>,
     /// The topic or event source that each table is named after.
     owners: BTreeMap<TableName, String>,
+    /// The topics whose records each table has received, if truncates are applied.
+    writers: BTreeMap<TableName, BTreeSet<Arc<str>>>,
 }
 
 impl Routes {
@@ -106,7 +114,36 @@ impl Routes {
             self.table::<D>(config, &record.topic)
         };
         let table = table.map_err(WriteError::from_task_error)?;
-        Ok(Some(Change { index, operation, table, record, position }))
+        let change = Change { index, operation, table, record, position };
+        if config.debezium.is_some_and(|reader| reader.truncates == Handling::Apply) {
+            self.check_writers(config, partitions, &change)?;
+        }
+        Ok(Some(change))
+    }
+
+    /// Rejects a truncate that would delete another topic's rows.
+    fn check_writers(
+        &mut self,
+        config: &SinkConfig,
+        partitions: &Partitions,
+        change: &Change<'_>,
+    ) -> Result<(), ConnectError> {
+        let own = &change.position.topic;
+        let writers = self.writers.entry(change.table.clone()).or_default();
+        writers.insert(Arc::clone(own));
+        if change.operation != Operation::Truncate {
+            return Ok(());
+        }
+        let has_one_table = !config.names_tables_by_source() && !config.names_table_after(own);
+        let assigned = partitions.topics().filter(|_| has_one_table);
+        let Some(other) = writers.iter().chain(assigned).find(|topic| *topic != own) else {
+            return Ok(());
+        };
+        Err(ConnectError::data(format!(
+            "a truncate event in {own} would also delete the rows of topic {other} from {}; hint: \
+             remove skipped.operations from the source, so that it deletes each row instead",
+            change.table.full_name()
+        )))
     }
 
     fn table<D: SinkDialect>(

@@ -108,7 +108,7 @@ fn common_keys() -> Vec<ConfigKey> {
             ConfigType::Boolean,
             "Replace null with the field's default value.",
         )
-        .or("true"),
+        .or("false"),
         key(
             "table.name.format",
             ConfigType::String,
@@ -168,7 +168,7 @@ fn common_keys() -> Vec<ConfigKey> {
         )
         .or_null(),
         flag("auto.create", "Create missing tables."),
-        flag("auto.evolve", "Add missing columns."),
+        flag("auto.evolve", "Add missing columns, and make columns nullable if records need it."),
         key(
             "quote.sql.identifiers",
             ConfigType::String,
@@ -338,6 +338,11 @@ impl SinkConfig {
     /// Returns true if table names depend on the source of each change event.
     pub fn names_tables_by_source(&self) -> bool {
         self.debezium.is_some() && self.table_format.contains(SOURCE_PLACEHOLDER)
+    }
+
+    /// Returns true if the sink owns its tables, so that their types follow the records.
+    pub fn widens_columns(&self) -> bool {
+        self.auto_create && self.auto_evolve
     }
 
     /// Returns how identifiers are quoted in dialect `D`.

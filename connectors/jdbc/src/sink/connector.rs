@@ -3,13 +3,16 @@
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkOffsets, SinkPartition,
+    SinkTask,
 };
+use ottla_connect_warnings::{resolve, retrying};
 use ottla_connectors_common::descriptor;
 use ottla_connectors_common::routing::own_positions;
 use tokio::time::{Instant, sleep_until};
 
 use super::changes::{Batch, Routes};
+use super::collisions::Collisions;
 use super::config::{self, SinkConfig};
 use super::debezium;
 use super::debezium::partitions::Partitions;
@@ -20,6 +23,9 @@ use crate::DatabaseError as _;
 use crate::database::{Database, Vendor, is_driver_key};
 use crate::mysql::MySql;
 use crate::postgres::Postgres;
+
+/// Subject of the warning about records that wait for another row to change.
+const COLLISION: &str = "key collision";
 
 /// Confluent's `JdbcSinkConnector`, for PostgreSQL, MySQL and MariaDB.
 pub struct JdbcSink;
@@ -199,6 +205,7 @@ struct JdbcTask<D: SinkDialect> {
     routes: Routes,
     /// Empty except in Debezium's sink.
     partitions: Partitions,
+    collisions: Collisions,
     /// Records from the last batch that the database rejected.
     rejected: Vec<(usize, ConnectError)>,
     /// Number of failures since the last successful batch.
@@ -211,6 +218,7 @@ impl<D: SinkDialect> JdbcTask<D> {
         Ok(JdbcTask {
             routes: Routes::new::<D>(&config)?,
             partitions: Partitions::default(),
+            collisions: Collisions::default(),
             writer: Writer::new(config, server),
             rejected: Vec::new(),
             failures: 0,
@@ -223,6 +231,7 @@ impl<D: SinkDialect> JdbcTask<D> {
         &mut self,
         batch: Batch<'_>,
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
+        self.retry_collisions().await?;
         let config = self.writer.config();
         let mut changes = Vec::with_capacity(batch.records.len());
         let mut rejected = Vec::new();
@@ -235,12 +244,43 @@ impl<D: SinkDialect> JdbcTask<D> {
                 Err(failure) => return Err(failure.error),
             }
         }
-        rejected.extend(self.writer.write(&changes).await?);
+        let mut left_out = self.writer.write(&changes, false).await?;
+        if self.writer.config().deletes {
+            self.collisions.update(self.writer.config(), &changes, &mut left_out);
+        }
+        rejected.extend(left_out.into_iter().map(|(index, failure)| (index, failure.error)));
+        // Only the records of the current batch can go to the dead-letter queue.
+        if self.writer.config().tolerates_errors {
+            let retried = self.retry_collisions().await;
+            let remaining = std::mem::take(&mut self.collisions).0;
+            retried?;
+            rejected.extend(remaining.into_iter().map(|waiting| (waiting.index, waiting.error)));
+        }
         if self.writer.config().debezium.is_some() {
             self.partitions.advance(batch);
         }
         rejected.sort_by_key(|(index, _)| *index);
         Ok(rejected)
+    }
+
+    async fn retry_collisions(&mut self) -> Result<(), ConnectError> {
+        if !self.collisions.0.is_empty() {
+            let rejected = self.writer.write(&self.collisions.changes(), true).await?;
+            self.collisions.retried(rejected);
+        }
+        Ok(())
+    }
+
+    /// Reports the records that wait, and fails if they have waited for too long.
+    fn check_collisions(&self) -> Result<(), ConnectError> {
+        match self.collisions.oldest() {
+            Some((error, true)) => return Err(error),
+            Some((error, false)) => {
+                retrying(COLLISION, format_args!("waiting for a row to change at {error}"));
+            }
+            None => resolve(COLLISION),
+        }
+        Ok(())
     }
 }
 
@@ -285,6 +325,7 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
         added: &'a [SinkPartition],
         revoked: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        self.collisions.revoke(revoked);
         if let Some(reader) = self.writer.config().debezium {
             self.partitions.assign(reader, added, revoked);
         }
@@ -298,8 +339,16 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
             self.writer.update_warnings().await;
-            Ok(())
+            self.retry_collisions().await?;
+            self.check_collisions()
         })
+    }
+
+    fn committable<'a>(
+        &'a mut self,
+        reached: &'a SinkOffsets,
+    ) -> BoxFuture<'a, Result<SinkOffsets, ConnectError>> {
+        Box::pin(async move { Ok(self.collisions.hold_back(reached.clone())) })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {

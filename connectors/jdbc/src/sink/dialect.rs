@@ -53,6 +53,9 @@ pub trait SinkDialect: Dialect {
         kind: &str,
     ) -> Result<Option<String>, ConnectError>;
 
+    /// Returns true if a column drops the digits of a time that it cannot store, without rounding.
+    fn truncates_times(&self) -> bool;
+
     /// Initializes a new connection.
     fn begin_session(
         &mut self,
@@ -66,12 +69,13 @@ pub trait SinkDialect: Dialect {
         table: &str,
     ) -> impl Future<Output = Result<BTreeMap<String, ExistingColumn>, Self::Error>> + Send;
 
-    /// Returns a statement that makes a column nullable.
-    fn drop_not_null_sql(
+    /// Returns a statement that changes one property of a column.
+    fn alter_column_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
         column: &str,
+        change: &ColumnChange,
     ) -> impl Future<Output = Result<String, Self::Error>> + Send;
 
     /// Returns a warning if a write could silently miss the row with the matching key.
@@ -100,6 +104,14 @@ pub enum ColumnTimes {
     Other,
 }
 
+/// A change that lets a column store more values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ColumnChange {
+    Nullable,
+    /// A wider SQL type.
+    Type(String),
+}
+
 /// A record's effect on its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -110,6 +122,13 @@ pub enum Action {
     /// the other `NOT NULL` columns.
     Change,
     Delete,
+}
+
+impl Action {
+    /// Returns true if the action can change an existing row's values.
+    pub fn updates(self) -> bool {
+        matches!(self, Action::Upsert | Action::Update | Action::Change)
+    }
 }
 
 /// Consecutive rows that are written with the same statement.
@@ -137,6 +156,12 @@ pub struct ExistingColumn {
     pub kind: String,
     /// Whether an insert must supply a value.
     pub is_required: bool,
+    /// Whether the column is `NOT NULL`, and neither generated nor part of the primary key.
+    pub rejects_null: bool,
+    /// Whether different strings can be equal, for example if they differ only in case.
+    pub is_loose: bool,
+    /// Whether row-level security applies to this user in the column's table.
+    pub has_row_security: bool,
     /// Whether the column is `GENERATED ALWAYS AS IDENTITY`.
     pub is_identity: bool,
     /// The precision to which the column rounds values.
@@ -151,6 +176,8 @@ pub struct WriteError {
     pub is_caused_by_record: bool,
     /// Whether a new row lacks a `NOT NULL` value because the source connector never received it.
     pub lacks_unavailable_value: bool,
+    /// Whether a row with another key is in the way of an upsert or update.
+    pub is_collision: bool,
 }
 
 impl WriteError {
@@ -169,7 +196,22 @@ impl WriteError {
 
     /// Wraps a task error that was not caused by a record.
     pub fn from_task_error(error: ConnectError) -> WriteError {
-        WriteError { error, is_caused_by_record: false, lacks_unavailable_value: false }
+        WriteError {
+            error,
+            is_caused_by_record: false,
+            lacks_unavailable_value: false,
+            is_collision: false,
+        }
+    }
+
+    /// Creates the error for a record that would overwrite the row of another key.
+    pub fn collision(table: &TableName, cause: &str, hint: &str) -> WriteError {
+        let message = format!(
+            "the record would overwrite a row of {} that has a different key, because {cause}; \
+             hint: {hint}",
+            table.full_name()
+        );
+        WriteError { is_collision: true, ..ConnectError::data(message).into() }
     }
 }
 

@@ -59,6 +59,14 @@ pub struct SinkColumn {
     pub precision: Option<Precision>,
     /// Whether the column is `GENERATED ALWAYS AS IDENTITY`.
     pub is_identity: bool,
+    /// Whether the column considers different strings equal.
+    pub is_loose: bool,
+    /// Whether row-level security applies to the column's table.
+    pub has_row_security: bool,
+    /// Whether a null makes the sink drop the column's `NOT NULL` constraint.
+    pub awaits_null: bool,
+    /// The size of an integer column that the sink widens for a larger value.
+    pub integer_bits: Option<u32>,
     origin: Origin,
 }
 
@@ -71,6 +79,21 @@ impl SinkColumn {
     /// Returns true if the column would be created as `NOT NULL` without a default.
     pub fn is_required(&self) -> bool {
         !self.is_optional() && self.schema.default.is_none()
+    }
+
+    /// Returns true if the sink must alter the column before it can write a record's value.
+    pub fn is_outgrown_by(&self, record: &ConnectRecord) -> bool {
+        if !self.awaits_null && self.integer_bits.is_none() {
+            return false;
+        }
+        let number = match *value(self, record) {
+            Value::Null => return self.awaits_null,
+            Value::Int16(number) => number.into(),
+            Value::Int32(number) => number.into(),
+            Value::Int64(number) => number,
+            _ => return false,
+        };
+        self.integer_bits.is_some_and(|bits| !matches!(number >> (bits - 1), 0 | -1))
     }
 
     /// Returns true if the field can have values that a column with this precision would round.
@@ -117,9 +140,7 @@ impl SinkColumn {
             let message = format!("column {name} of type {kind} would round a value; hint: {hint}");
             return Err(ConnectError::data(message));
         }
-        let risk = if self.is_key { ", so different keys can share a row" } else { "" };
-        let message =
-            format!("column {table}.{name} of type {kind} rounds values{risk}; hint: {hint}");
+        let message = format!("column {table}.{name} of type {kind} rounds values; hint: {hint}");
         ottla_connect_warnings::warn(&message, &message);
         Ok(())
     }
@@ -132,6 +153,10 @@ impl SinkColumn {
             kind: String::new(),
             precision: None,
             is_identity: false,
+            is_loose: false,
+            has_row_security: false,
+            awaits_null: false,
+            integer_bits: None,
             origin,
         }
     }
@@ -357,6 +382,12 @@ fn keys(
             names.iter().map(find).collect()
         }
     }
+}
+
+/// Returns the values of a record's key columns, or none if it has no valid key.
+pub fn key_values(config: &SinkConfig, table: &str, record: &ConnectRecord) -> Vec<Value> {
+    let keys = keys(config, table, record).unwrap_or_default();
+    keys.iter().map(|column| value(column, record).into_owned()).collect()
 }
 
 /// Returns a record's value for a column.

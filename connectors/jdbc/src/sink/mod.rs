@@ -1,12 +1,14 @@
 //! Writes records as rows, like Confluent's JDBC sink.
 
 mod changes;
+mod collisions;
 mod config;
 mod connector;
 pub mod debezium;
 mod dialect;
 mod fields;
 mod offset_keys;
+mod rounded_keys;
 pub mod statements;
 mod table_warnings;
 mod tables;
@@ -16,5 +18,7 @@ mod zones;
 
 pub use config::{InsertMode, KeyMode, SinkConfig};
 pub use connector::{AivenJdbcSink, DebeziumJdbcSink, JdbcSink};
-pub use dialect::{Action, ColumnTimes, ExistingColumn, Run, SinkDialect, WriteError};
+pub use dialect::{
+    Action, ColumnChange, ColumnTimes, ExistingColumn, Run, SinkDialect, WriteError,
+};
 pub use fields::SinkColumn;

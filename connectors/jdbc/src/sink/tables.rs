@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::Schema;
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
 
+use super::changes::{Change, Operation};
 use super::config::SinkConfig;
 use super::debezium::schemas;
-use super::dialect::{ExistingColumn, SinkDialect, WriteError};
+use super::dialect::{ColumnChange, ExistingColumn, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
+use crate::precision::Precision;
 use crate::{DatabaseError, TableName};
 
 /// A table's columns by name.
@@ -42,8 +44,10 @@ impl TableCache {
         self.known.clear();
     }
 
-    /// Returns the cached columns if the previous record for this table had the same schemas.
-    pub fn known(&self, table: &TableName, record: &ConnectRecord) -> Option<Arc<SinkColumns>> {
+    /// Returns the cached columns if the previous record for this table had the same schemas, and
+    /// the columns need not be altered.
+    pub fn known(&self, change: &Change<'_>) -> Option<Arc<SinkColumns>> {
+        let Change { table, record, .. } = change;
         let same = |left: &Option<Arc<Schema>>, right: &Option<Arc<Schema>>| match (left, right) {
             (Some(left), Some(right)) => Arc::ptr_eq(left, right) || left == right,
             (None, None) => true,
@@ -52,7 +56,8 @@ impl TableCache {
         let CachedColumns { topic, schemas: [key, value], columns } = self.known.get(table)?;
         (*topic == record.topic
             && same(key, &record.key.schema)
-            && same(value, &record.value.schema))
+            && same(value, &record.value.schema)
+            && outgrown(columns, change).next().is_none())
         .then(|| Arc::clone(columns))
     }
 
@@ -62,9 +67,10 @@ impl TableCache {
         &mut self,
         connection: &mut D,
         config: &SinkConfig,
-        table: &TableName,
-        record: &ConnectRecord,
+        change: &Change<'_>,
     ) -> Result<Option<Arc<SinkColumns>>, WriteError> {
+        let table = &change.table;
+        let record: &ConnectRecord = &change.record;
         let mut columns = fields::columns(config, &table.name, record)?;
         for column in &mut columns {
             column.name = column_name::<D>(config, column);
@@ -78,7 +84,7 @@ impl TableCache {
         };
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
-        let defined = if !existing.is_empty() {
+        let mut defined = if !existing.is_empty() {
             editor.evolve(&mut existing, &columns, has_row).await
         } else if record.value.value.is_null() {
             return Ok(None);
@@ -86,6 +92,9 @@ impl TableCache {
             editor.create(&mut existing, &columns).await
         };
         adopt(config, &existing, &mut columns);
+        if defined.is_ok() {
+            defined = editor.widen(&mut existing, &mut columns, change).await;
+        }
         if !existing.is_empty() {
             self.existing.insert(table.clone(), existing);
         }
@@ -122,9 +131,10 @@ impl TableCache {
             let current =
                 connection.existing(&name).await.map_err(|error| read_error(error, &name))?;
             let has_changed = current.iter().any(|(name, new)| {
-                cached
-                    .get(name)
-                    .is_some_and(|old| old.kind != new.kind || old.precision != new.precision)
+                cached.get(name).is_some_and(|old| {
+                    (&old.kind, old.precision, old.is_loose, old.has_row_security)
+                        != (&new.kind, new.precision, new.is_loose, new.has_row_security)
+                })
             });
             if has_changed {
                 return Ok(true);
@@ -209,7 +219,62 @@ fn adopt(config: &SinkConfig, existing: &Columns, columns: &mut SinkColumns) {
             column.precision = found.precision.filter(|precision| {
                 config.allows_rounding != Some(true) && column.can_exceed(*precision)
             });
+            column.is_loose = found.is_loose && column.schema.kind == SchemaType::String;
+            column.has_row_security = found.has_row_security;
+            let is_filled = config.fills_defaults && column.schema.default.is_some();
+            column.awaits_null =
+                config.auto_evolve && found.rejects_null && column.is_optional() && !is_filled;
+            column.integer_bits = integer_bits(&found.kind).filter(|bits| {
+                let field_bits = match column.schema.kind {
+                    SchemaType::Int16 => 16,
+                    SchemaType::Int32 => 32,
+                    SchemaType::Int64 => 64,
+                    _ => 0,
+                };
+                config.widens_columns() && column.schema.name.is_none() && field_bits > *bits
+            });
         }
+    }
+}
+
+/// Returns the size of an integer type that the sink creates and that has a wider type.
+fn integer_bits(kind: &str) -> Option<u32> {
+    match kind.trim_end_matches(|letter: char| letter.is_ascii_digit() || "()".contains(letter)) {
+        "tinyint" => Some(8),
+        "smallint" => Some(16),
+        "int" | "integer" => Some(32),
+        _ => None,
+    }
+}
+
+/// Returns the columns that must be altered before a change can be written.
+fn outgrown<'a>(
+    columns: &'a [SinkColumn],
+    change: &'a Change<'_>,
+) -> impl Iterator<Item = &'a SinkColumn> {
+    let is_write = change.operation == Operation::Write;
+    columns
+        .iter()
+        .filter(move |column| (is_write || column.is_key) && column.is_outgrown_by(&change.record))
+}
+
+/// Returns true if a field's scale has grown since the sink created its column in MySQL.
+fn has_larger_scale(column: &SinkColumn) -> bool {
+    column.kind.starts_with("decimal(65,")
+        && column.schema.is(logical::DECIMAL)
+        && matches!(column.precision, Some(Precision::Scale(_)))
+}
+
+/// Returns true if a default may stand for a function such as `now()`, whose result the source
+/// cannot know. The table's existing rows then have other values.
+fn has_placeholder_default(schema: &Schema) -> bool {
+    let name = schema.name.as_deref().unwrap_or_default();
+    let is_time = name.contains("Time") || name.ends_with("Date");
+    match &schema.default {
+        Some(Value::Date(0) | Value::Int32(0) | Value::Int64(0)) => is_time,
+        Some(Value::String(text)) if is_time => text.starts_with("1970-01-01T00:00:00"),
+        Some(Value::String(text)) => text == "00000000-0000-0000-0000-000000000000",
+        _ => false,
     }
 }
 
@@ -255,15 +320,15 @@ impl<D: SinkDialect> TableEditor<'_, D> {
             self.make_nullable(existing, all).await?;
         }
         let is_missing = |column: &&SinkColumn| find(existing, &column.name).is_none();
-        let missing: Vec<SinkColumn> = all.iter().filter(is_missing).cloned().collect();
+        let mut missing: Vec<SinkColumn> = all.iter().filter(is_missing).cloned().collect();
         if missing.is_empty() {
             return Ok(());
         }
         let name = &self.name;
-        if let Some(column) = missing.iter().find(|column| column.is_required()) {
+        if let Some(column) = missing.iter().find(|column| column.is_key && column.is_required()) {
             return Err(ConnectError::connect(format!(
-                "Cannot ALTER TABLE {name} to add missing field {}, as the field is not optional and does not have a \
-                 default value",
+                "Cannot ALTER TABLE {name} to add missing field {}, as the field is part of the key; hint: if \
+                 the source has renamed the column, rename it in this table too",
                 column.name
             ))
             .into());
@@ -276,11 +341,68 @@ impl<D: SinkDialect> TableEditor<'_, D> {
             ))
             .into());
         }
+        // The existing rows have no value for these columns.
+        for column in &mut missing {
+            if column.is_required() || has_placeholder_default(&column.schema) {
+                let schema = Schema { optional: true, default: None, ..(*column.schema).clone() };
+                column.schema = Arc::new(schema);
+            }
+        }
         let specifications = self.specify(&missing, all)?;
         let sql = statements::alter(name, &specifications);
         self.run_ddl(&sql).await?;
         *existing = self.look_up().await?;
         Ok(())
+    }
+
+    /// Alters the columns that cannot store a change's values, as after a migration of the source.
+    async fn widen(
+        &mut self,
+        existing: &mut Columns,
+        all: &mut SinkColumns,
+        change: &Change<'_>,
+    ) -> Result<(), WriteError> {
+        if self.column_changes(all, change).is_empty() {
+            return Ok(());
+        }
+        // The table may have been altered since it was cached.
+        *existing = self.look_up().await?;
+        adopt(self.config, existing, all);
+        for (column, change) in self.column_changes(all, change) {
+            self.alter_column(&column, &change).await?;
+        }
+        *existing = self.look_up().await?;
+        adopt(self.config, existing, all);
+        Ok(())
+    }
+
+    fn column_changes(
+        &self,
+        all: &[SinkColumn],
+        change: &Change<'_>,
+    ) -> Vec<(String, ColumnChange)> {
+        let rescaled =
+            all.iter().filter(|column| self.config.widens_columns() && has_larger_scale(column));
+        let needed = |column: &SinkColumn| {
+            let needed = if column.awaits_null && fields::value(column, &change.record).is_null() {
+                ColumnChange::Nullable
+            } else {
+                ColumnChange::Type(self.connection.type_of(column, all)?)
+            };
+            Some((column.name.clone(), needed))
+        };
+        outgrown(all, change).chain(rescaled).filter_map(needed).collect()
+    }
+
+    async fn alter_column(
+        &mut self,
+        column: &str,
+        change: &ColumnChange,
+    ) -> Result<(), WriteError> {
+        let quotes = self.config.quotes::<D>();
+        let sql = self.connection.alter_column_sql(quotes, &self.name, column, change).await;
+        let sql = sql.map_err(|error| read_error(error, &self.name))?;
+        self.run_ddl(&sql).await
     }
 
     /// Makes columns nullable if the source has dropped them or this connector does not write them.
@@ -289,16 +411,11 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         existing: &mut Columns,
         all: &[SinkColumn],
     ) -> Result<(), WriteError> {
-        let quotes = self.config.quotes::<D>();
         for (name, column) in existing {
             if column.is_required && !all.iter().any(|item| item.name.eq_ignore_ascii_case(name)) {
-                let sql = self
-                    .connection
-                    .drop_not_null_sql(quotes, &self.name, name)
-                    .await
-                    .map_err(|error| read_error(error, &self.name))?;
-                self.run_ddl(&sql).await?;
+                self.alter_column(name, &ColumnChange::Nullable).await?;
                 column.is_required = false;
+                column.rejects_null = false;
             }
         }
         Ok(())
@@ -351,8 +468,6 @@ fn read_error(error: impl DatabaseError, table: &str) -> WriteError {
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_api::data::SchemaType;
-
     use super::*;
     use crate::mysql::MySql;
     use crate::postgres::Postgres;

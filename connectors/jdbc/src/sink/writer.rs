@@ -1,7 +1,8 @@
 //! Writes batches of records, one transaction per batch.
 //!
 //! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
-//! Rejected records go to the dead-letter queue, and the rest are committed.
+//! Rejected records go to the dead-letter queue, and the rest are committed. The same happens to a
+//! batch with a [collision](super::collisions) if deletes are applied.
 //!
 //! Values are converted and checked with cached column types. The types are read again before the
 //! commit, when the transaction's locks keep them from changing. If they differ, the batch is rolled
@@ -13,10 +14,12 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 
 use super::changes::{Change, Operation};
+use super::collisions::Rejected;
 use super::config::{InsertMode, KeyMode, SinkConfig};
 use super::dialect::{Action, Run, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::offset_keys::{self, OffsetKeys};
+use super::rounded_keys::RoundedKeys;
 use super::statements;
 use super::table_warnings::TableWarnings;
 use super::tables::TableCache;
@@ -30,6 +33,7 @@ pub struct Writer<D: SinkDialect> {
     tables: TableCache,
     warnings: TableWarnings,
     offset_keys: OffsetKeys,
+    rounded_keys: RoundedKeys,
     /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
     /// without them. This happens when updates are appended, or when a row's key changed and the row
     /// was gone before the source could read the values.
@@ -57,6 +61,7 @@ impl<D: SinkDialect> Writer<D> {
             tables: TableCache::default(),
             warnings: TableWarnings::default(),
             offset_keys: OffsetKeys::default(),
+            rounded_keys: RoundedKeys::default(),
             makes_nullable: false,
         }
     }
@@ -83,22 +88,24 @@ impl<D: SinkDialect> Writer<D> {
         }
     }
 
-    /// Writes the records atomically. If errors are tolerated, returns the index and error of each
-    /// rejected record.
+    /// Writes the records atomically, and returns those that are left out. `have_collided` skips the
+    /// attempt to write all of them together.
     pub async fn write(
         &mut self,
         changes: &[Change<'_>],
-    ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
+        have_collided: bool,
+    ) -> Result<Rejected, ConnectError> {
         self.makes_nullable = false;
         // A table may have been altered since this connection cached its definition. Before a
         // rejected record fails the task, it is therefore tried on a new connection.
-        if self.connection.is_some() && !self.config.tolerates_errors {
+        if self.connection.is_some() && !self.config.tolerates_errors && !have_collided {
             match self.attempt(changes, WriteStrategy::Together).await {
                 Err(failure) if failure.is_caused_by_record => {}
                 written => return written.map_err(|failure| failure.error),
             }
         }
-        for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
+        let strategies = [WriteStrategy::Together, WriteStrategy::OneByOne];
+        for strategy in strategies.into_iter().skip(have_collided.into()) {
             let mut written = self.attempt(changes, strategy).await;
             if self.config.auto_evolve
                 && written.as_ref().is_err_and(|failure| failure.lacks_unavailable_value)
@@ -107,18 +114,23 @@ impl<D: SinkDialect> Writer<D> {
                 written = self.attempt(changes, strategy).await;
             }
             match written {
-                Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
+                Err(failure) if self.may_leave_out(&failure) => {}
                 written => return written.map_err(|failure| failure.error),
             }
         }
         self.attempt(changes, WriteStrategy::Checked).await.map_err(|failure| failure.error)
     }
 
+    fn may_leave_out(&self, failure: &WriteError) -> bool {
+        (failure.is_caused_by_record && self.config.tolerates_errors)
+            || (failure.is_collision && self.config.deletes)
+    }
+
     async fn attempt(
         &mut self,
         changes: &[Change<'_>],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+    ) -> Result<Rejected, WriteError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().await.map_err(WriteError::from_task_error)?,
@@ -146,7 +158,7 @@ impl<D: SinkDialect> Writer<D> {
         connection: &mut D,
         changes: &[Change<'_>],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+    ) -> Result<Rejected, WriteError> {
         if self.config.key_mode == KeyMode::Kafka && self.config.insert_mode == InsertMode::Upsert {
             let begun = self.offset_keys.begin_batch(connection, &self.config, changes).await;
             begun.map_err(WriteError::from_task_error)?;
@@ -161,6 +173,7 @@ impl<D: SinkDialect> Writer<D> {
         }
         let committed = connection.run("COMMIT").await;
         committed.map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
+        self.rounded_keys.commit();
         for table in tables {
             if let Some(columns) = self.tables.row_columns(table) {
                 self.warnings.watch(table, columns);
@@ -175,7 +188,8 @@ impl<D: SinkDialect> Writer<D> {
         connection: &mut D,
         changes: &[Change<'_>],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+    ) -> Result<Rejected, WriteError> {
+        self.rounded_keys.begin();
         if !D::HAS_TRANSACTIONAL_DDL {
             self.define_tables(connection, changes).await?;
         }
@@ -196,11 +210,11 @@ impl<D: SinkDialect> Writer<D> {
         changes: &[Change<'_>],
     ) -> Result<(), WriteError> {
         self.tables.is_frozen = false;
-        for Change { operation, table, record, .. } in changes {
-            if *operation == Operation::Truncate || self.tables.known(table, record).is_some() {
+        for change in changes {
+            if change.operation == Operation::Truncate || self.tables.known(change).is_some() {
                 continue;
             }
-            match self.tables.prepare(connection, &self.config, table, record).await {
+            match self.tables.prepare(connection, &self.config, change).await {
                 // The record will be rejected again when it is written.
                 Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
                 Err(failure) => return Err(failure),
@@ -217,7 +231,7 @@ impl<D: SinkDialect> Writer<D> {
         connection: &mut D,
         changes: &[Change<'_>],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+    ) -> Result<Rejected, WriteError> {
         let action = "cannot write an individual record";
         let mut left_out = Vec::new();
         for change in changes {
@@ -237,8 +251,8 @@ impl<D: SinkDialect> Writer<D> {
             }
             let end = match written {
                 Ok(()) => "RELEASE SAVEPOINT one",
-                Err(failure) if failure.is_caused_by_record => {
-                    left_out.push((change.index, failure.error));
+                Err(failure) if self.may_leave_out(&failure) => {
+                    left_out.push((change.index, failure));
                     if D::HAS_TRANSACTIONAL_DDL {
                         // The rollback also removes any table that was created for the record.
                         self.tables.forget();
@@ -263,17 +277,27 @@ impl<D: SinkDialect> Writer<D> {
             if change.operation == Operation::Truncate {
                 flush(connection, quotes, waiting.take()).await?;
                 truncate(connection, &quotes.table(table)).await?;
+                self.rounded_keys = RoundedKeys::default();
                 continue;
             }
-            let mut columns = self.tables.known(table, record);
+            let mut columns = self.tables.known(change);
             if columns.is_none() {
                 // Flush pending rows before their table is altered.
                 flush(connection, quotes, waiting.take()).await?;
-                columns = self.tables.prepare(connection, &self.config, table, record).await?;
+                columns = self.tables.prepare(connection, &self.config, change).await?;
             }
             // A table that does not exist has no rows to delete.
             let Some(columns) = columns else { continue };
             let Some(next) = self.run_of(change, columns)? else { continue };
+            if self.config.insert_mode == InsertMode::Upsert
+                && !self.rounded_keys.claim(&next, connection.truncates_times())
+            {
+                if next.action == Action::Delete {
+                    continue;
+                }
+                let hint = "give the key's columns a more precise type";
+                return Err(WriteError::collision(table, "both keys round to one value", hint));
+            }
             if self.makes_nullable && matches!(next.action, Action::Change | Action::Insert) {
                 flush(connection, quotes, waiting.take()).await?;
                 self.tables
@@ -335,8 +359,8 @@ impl<D: SinkDialect> Writer<D> {
         };
         let parameter = |column: &SinkColumn| {
             let value = fields::value(column, record);
-            let default =
-                column.schema.default.as_ref().filter(|_| config.fills_defaults && value.is_null());
+            let is_filled = value.is_null() && (config.fills_defaults || !column.schema.optional);
+            let default = column.schema.default.as_ref().filter(|_| is_filled);
             let value = default.unwrap_or(&value);
             let converted = config.zone.as_ref().and_then(|zone| {
                 zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))

@@ -191,6 +191,9 @@ pub enum StartPosition {
 /// Task settings.
 pub struct SourceConfig {
     pub numbers: NumericMapping,
+    /// Whether the connector has only offsets without the mark of exact numerics, or reads from a
+    /// database that needs none.
+    pub keeps_doubles: bool,
     /// The columns that the mode requires.
     timestamps: Option<ColumnChoice>,
     incrementing: Option<ColumnChoice>,
@@ -266,6 +269,7 @@ impl SourceConfig {
         let epoch_format = EpochFormat::from_setting(&settings.string(GRANULARITY));
         Ok(SourceConfig {
             numbers,
+            keeps_doubles: matches!(database, Database::MySql(_)),
             timestamps,
             incrementing: choice("incrementing", "incrementing.column.name", INCREMENTING_MAPPING)?,
             tolerance: Tolerance::new(properties, &[]),

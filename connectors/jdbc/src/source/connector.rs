@@ -1,6 +1,7 @@
 //! The two source connector classes and their task, which passes a reader's batches to the worker.
 
 use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::json::Json;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
@@ -120,7 +121,7 @@ fn start(
         Database::Postgres(server) => background.spawn(inherit(reader.run::<Postgres>(server))),
         Database::MySql(server) => background.spawn(inherit(reader.run::<MySql>(server))),
     };
-    Ok(Box::new(JdbcTask { batches, _background: background }))
+    Ok(Box::new(JdbcTask { batches, passed: None, _background: background }))
 }
 
 async fn preflight(
@@ -135,7 +136,9 @@ async fn preflight(
 }
 
 struct JdbcTask {
-    batches: mpsc::Receiver<Batch>,
+    batches: mpsc::Receiver<Result<Batch, ConnectError>>,
+    /// The partition and offset that follow the records of the last poll.
+    passed: Option<(Json, Json)>,
     /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
@@ -144,9 +147,16 @@ impl SourceTask for JdbcTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
             match self.batches.recv().await {
-                Some(batch) => batch,
+                Some(batch) => batch.map(|Batch { records, passed }| {
+                    self.passed = passed;
+                    records
+                }),
                 None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
             }
         })
+    }
+
+    fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
+        self.passed.take().into_iter().collect()
     }
 }

@@ -6,6 +6,7 @@ use ottla_connect_api::data::{Schema, Value};
 
 use super::config::NumericMapping;
 use super::tables::TableType;
+use super::window::OpenTransaction;
 use crate::{Dialect, Quotes, TableName};
 
 /// A row's values as sent by the server; `None` represents null.
@@ -18,6 +19,8 @@ pub trait SourceDialect: Dialect {
     type Form: Send + Sync;
     /// The SQL value that sorts before all valid times. It cannot be an offset.
     const NO_TIME: &'static str;
+    /// Statement that lets the next transaction see uncommitted rows, if the database has one.
+    const READ_UNCOMMITTED: Option<&'static str>;
 
     /// Returns the expression for a row's time: the first non-null value among these columns.
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
@@ -38,6 +41,12 @@ pub trait SourceDialect: Dialect {
 
     /// Queries the server's current time.
     fn clock(&mut self) -> impl Future<Output = Result<Clock, Self::Error>> + Send;
+
+    /// Lists the transactions of other sessions, if the database shows them to every user.
+    fn open_transactions(
+        &mut self,
+        origin: &Origin,
+    ) -> impl Future<Output = Result<Vec<OpenTransaction>, Self::Error>> + Send;
 
     /// Returns the name of the first auto-incremented column.
     fn auto_increment_column(
@@ -64,7 +73,7 @@ pub trait SourceDialect: Dialect {
         &mut self,
     ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
 
-    /// Returns true if the user may not be able to see all of a table's rows.
+    /// Returns true if a table has rows, and a rule that was not written for this user may hide them.
     fn hides_rows(
         &mut self,
         table: &TableName,
@@ -78,10 +87,12 @@ pub trait SourceDialect: Dialect {
     ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 
     /// Returns the columns of `SELECT *`. Fails if the user may not read all of them.
+    /// `keeps_doubles` maps a `numeric` without a scale to a double.
     fn columns(
         &mut self,
         origin: &Origin,
         numbers: NumericMapping,
+        keeps_doubles: bool,
     ) -> impl Future<Output = Result<Vec<SourceColumn<Self::Form>>, Self::Error>> + Send;
 
     /// Starts a query in a transaction, which the caller ends with `COMMIT`.

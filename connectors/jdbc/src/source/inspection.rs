@@ -154,14 +154,15 @@ async fn describe<D: SourceDialect>(
         }
     };
     connection.begin().await.map_err(failed)?;
-    let columns = connection.columns(&origin, config.numbers).await.map_err(failed)?;
+    let columns = connection.columns(&origin, config.numbers, config.keeps_doubles);
+    let columns = columns.await.map_err(failed)?;
     let mut mode = config.mode_of(&name)?;
     if let Origin::Table(table) = &origin {
         if connection.hides_rows(table).await.map_err(failed)? {
-            conditions.warn(format!(
-                "row-level security may hide rows of {name} from this user; hint: give the user \
-                 BYPASSRLS or a policy USING (true), or read the visible rows with `query`"
-            ));
+            return Err(ConnectError::connect(format!(
+                "row-level security hides rows of {name}, and no policy names this user; hint: \
+                 give the user BYPASSRLS or a policy, or read the visible rows with `query`"
+            )));
         }
         if let Some(column) = mode.incrementing.as_ref().filter(|_| mode.timestamps.is_empty())
             && connection.may_repeat(table, column).await.map_err(failed)?
@@ -196,7 +197,7 @@ async fn check_nulls<D: SourceDialect>(
     if config.validates_non_null == Some(false) || (config.query.is_some() && !is_first_poll) {
         return Ok(());
     }
-    let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
+    let read_error = |error: D::Error| rows.read_error(error);
     let table = rows.origin.sql(Quotes(Some(D::QUOTE)));
     let no_time = rows.mode.no_time_condition::<D>().filter(|_| is_first_poll);
     for condition in rows.mode.null_conditions().iter().chain(&no_time) {

@@ -8,13 +8,17 @@ mod connector;
 mod dialect;
 mod granularity;
 mod inspection;
+mod late_rows;
 mod mode;
 mod position;
 mod reader;
 mod rows;
 mod tables;
+mod window;
 
 pub use config::NumericMapping;
 pub use connector::{AivenJdbcSource, JdbcSource};
 pub use dialect::{Clock, ColumnRole, Origin, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
+pub use position::Position;
 pub use tables::TableType;
+pub use window::OpenTransaction;

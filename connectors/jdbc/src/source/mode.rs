@@ -11,6 +11,7 @@ use ottla_connectors_common::zone::Zone;
 
 use super::dialect::{Clock, ColumnRole, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
 use super::position::Position;
+use super::window::Span;
 use crate::Quotes;
 
 /// The configured timestamp and incrementing columns. If there are none, every poll reads all rows.
@@ -105,7 +106,7 @@ impl ModeColumns {
         let mut words = suffix.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let has_limit = words
             .any(|word| word.eq_ignore_ascii_case("LIMIT") || word.eq_ignore_ascii_case("FETCH"));
-        has_limit && self.time.is_some() && self.incrementing.is_none()
+        has_limit && self.has_only_time()
     }
 
     /// Returns the limit for a query that includes all rows with this time.
@@ -136,8 +137,17 @@ impl ModeColumns {
         time.into_iter().chain(self.incrementing.as_deref())
     }
 
-    /// Converts a committed offset to a position.
+    /// Returns true if only a timestamp detects new rows, so that many rows can share a position.
+    pub fn has_only_time(&self) -> bool {
+        self.time.is_some() && self.incrementing.is_none()
+    }
+
+    /// Converts a committed offset, which may be from another mode, to a position.
     pub fn position_of(&self, offset: Position, zone: &Zone) -> Position {
+        let offset = Position {
+            timestamp_us: offset.timestamp_us.filter(|_| self.time.is_some()),
+            incrementing: offset.incrementing.filter(|_| self.incrementing.is_some()),
+        };
         if !self.is_local() {
             return offset;
         }
@@ -206,6 +216,17 @@ impl ModeColumns {
         }
     }
 
+    /// Builds the same clauses for the rows of a span. They may also match rows next to it.
+    pub fn span_condition<D: SourceDialect>(&self, Span { after, last }: Span) -> String {
+        match (&self.time, &self.incrementing, last.incrementing) {
+            (None, Some(id), Some(last)) => {
+                let start = after.incrementing.map(|number| format!("{id} > {number} AND "));
+                format!(" WHERE {}{id} <= {last} ORDER BY {id}", start.unwrap_or_default())
+            }
+            _ => self.condition::<D>(after, self.limit_after_us(last.timestamp_us.unwrap_or(0))),
+        }
+    }
+
     /// Reads a row's position from its trailing values.
     ///
     /// # Errors
@@ -217,7 +238,7 @@ impl ModeColumns {
         if let Some(id) = &self.incrementing
             && let Some(text) = values.next().flatten()
         {
-            let invalid = |_| format!("{id} is {text}, which is not a 64-bit integer");
+            let invalid = |_| format!("{id} is not a 64-bit integer");
             position.incrementing = Some(text.parse().map_err(invalid)?);
         }
         if let Some(TimeColumns { sql, .. }) = &self.time {
@@ -226,7 +247,7 @@ impl ModeColumns {
                 TimeKind::Local => time::timestamp_us(&text),
                 TimeKind::Instant => D::instant_us(&text),
             };
-            let invalid = || format!("{} is {text}, which is not a valid time", sql.order);
+            let invalid = || format!("{} is not a valid time", sql.order);
             position.timestamp_us = Some(us.ok_or_else(invalid)?);
         }
         Ok(position)

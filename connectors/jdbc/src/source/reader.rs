@@ -3,56 +3,74 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceOffsets, SourceRecord};
 use ottla_connect_warnings::{resolve, retrying};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::conditions::Conditions;
 use super::config::{SourceConfig, StartPosition};
-use super::dialect::{Clock, SourceDialect};
+use super::dialect::{Clock, Row, SourceDialect};
 use super::inspection;
-use super::position::Position;
+use super::late_rows::Scanner;
+use super::position::{EXACT_NUMERICS, Offset, Position};
 use super::rows::{QUERY, Rows, name_of};
-use crate::DatabaseError as _;
+use super::window::{ROWS_MAX, RowId, Search, Span, Window};
 
 /// Backoff after a failed poll.
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 /// Subject of the warning about a failed poll.
 const POLL: &str = "database poll";
+/// Minimum pause after a search for late rows, as a multiple of its duration. It limits the load
+/// on the database.
+const SEARCH_PAUSE: u32 = 10;
 
-/// A batch of records, or the error that fails the task.
-pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
+/// The result of a task's poll.
+pub struct Batch {
+    pub records: Vec<SourceRecord>,
+    /// A partition and an offset that no record carries.
+    pub passed: Option<(Json, Json)>,
+}
+
+/// The progress of a table.
+struct Progress {
+    window: Window,
+    next_search: Instant,
+}
 
 /// Polls all of a connector's tables.
 pub struct Reader {
     config: SourceConfig,
     /// The committed offsets at task startup, keyed by schema-qualified table name.
-    offsets: BTreeMap<String, Position>,
-    /// The position of each table that has been read since then.
-    positions: BTreeMap<String, Position>,
+    offsets: BTreeMap<String, Offset>,
+    /// The tables that have been read since then.
+    tables: BTreeMap<String, Progress>,
     conditions: Conditions,
-    out: mpsc::Sender<Batch>,
+    out: mpsc::Sender<Result<Batch, ConnectError>>,
 }
 
 impl Reader {
     /// Creates a reader that resumes after the committed offsets.
     pub fn new(
-        config: SourceConfig,
+        mut config: SourceConfig,
         offsets: &dyn SourceOffsets,
-        out: mpsc::Sender<Batch>,
+        out: mpsc::Sender<Result<Batch, ConnectError>>,
     ) -> Reader {
-        let known = offsets.all().into_iter().filter_map(|(partition, offset)| {
+        let all = offsets.all();
+        config.keeps_doubles |=
+            !all.is_empty() && all.iter().all(|(_, offset)| offset.get(EXACT_NUMERICS).is_none());
+        let known = all.into_iter().filter_map(|(partition, offset)| {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
-            Some((name.as_str()?.to_owned(), Position::from_json(&offset)))
+            Some((name.as_str()?.to_owned(), Offset::from_json(&offset)))
         });
         Reader {
             config,
             offsets: known.collect(),
-            positions: BTreeMap::new(),
+            tables: BTreeMap::new(),
             conditions: Conditions::default(),
             out,
         }
@@ -86,12 +104,12 @@ impl Reader {
         for selected in
             inspection::select(&mut connection, &self.config, &mut self.conditions).await?
         {
-            let is_first = !self.positions.contains_key(&name_of(&selected.origin));
+            let is_first = !self.tables.contains_key(&name_of(&selected.origin));
             let conditions = &mut self.conditions;
             let rows =
                 inspection::inspect(&mut connection, &self.config, conditions, &selected, is_first);
             if let Some(rows) = rows.await? {
-                self.read_rows(&mut connection, &rows).await?;
+                self.read_table(&mut connection, &rows).await?;
             }
         }
         self.conditions.end_poll();
@@ -99,22 +117,21 @@ impl Reader {
         Ok(())
     }
 
-    /// Returns the starting position for the next query on a table.
-    fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Position {
+    /// Returns the state in which the task finds a table.
+    fn first_offset<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Offset {
         let zone = &self.config.zone;
-        if let Some(position) = self.positions.get(&rows.name) {
-            return *position;
-        }
-        match (self.offsets.get(&rows.name), &self.config.start_position) {
-            (Some(offset), _) | (None, StartPosition::Offset(offset)) => {
-                rows.mode.position_of(*offset, zone)
-            }
-            (None, &StartPosition::TaskStart { at_us, incrementing }) => {
+        let convert = |position| rows.mode.position_of(position, zone);
+        let position = match (self.offsets.get(&rows.name), self.config.start_position) {
+            (Some(offset), _) => return offset.map(convert),
+            (None, StartPosition::Offset(position)) => convert(position),
+            (None, StartPosition::TaskStart { at_us, incrementing }) => {
                 let age_us = now_ns() / 1000 - at_us;
-                let timestamp_us = Some(rows.mode.earliest_time_us(clock, zone, age_us));
-                Position { timestamp_us, incrementing }
+                let start_us = rows.mode.earliest_time_us(clock, zone, age_us);
+                let used = convert(Position { timestamp_us: Some(at_us), incrementing });
+                Position { timestamp_us: used.timestamp_us.and(Some(start_us)), ..used }
             }
-        }
+        };
+        Offset { position, unsettled: None }
     }
 
     /// Warns if local times are assumed to follow the server's clock, but are published as if they
@@ -130,73 +147,155 @@ impl Reader {
         }
     }
 
-    async fn read_rows<D: SourceDialect>(
+    async fn read_table<D: SourceDialect>(
         &mut self,
         connection: &mut D,
         rows: &Rows<D::Form>,
     ) -> Result<(), ConnectError> {
-        let read_error =
-            |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
-        let zone = self.config.zone.clone();
-        let source_record = |record, position: Position| SourceRecord {
-            record,
-            partition: rows.partition.clone(),
-            offset: rows.mode.offset_of(position, &zone).to_json(),
-        };
-        let clock = connection.clock().await.map_err(read_error)?;
+        let clock = connection.clock().await.map_err(|error| rows.read_error(error))?;
         if rows.mode.is_local() {
             self.warn_of_zone(&rows.name, clock);
         }
-        let mut complete = self.position(rows, clock);
-        let delay_us = self.config.delay_ms.saturating_mul(1000);
-        let limit_us = rows.mode.earliest_time_us(clock, &zone, delay_us);
-        let suffix = &self.config.suffix;
-        let sql = if rows.mode.is_split_by(suffix) {
-            // The next query begins after the last row's time, so this one must return all rows
-            // with that time. The suffix therefore determines only this query's end time.
-            let positions = rows.select_positions::<D>(complete, limit_us, suffix);
-            let last_us =
-                last_time_us(connection, rows, &positions, self.config.batch_rows).await?;
-            let Some(last_us) = last_us else {
-                self.positions.insert(rows.name.clone(), complete);
-                return Ok(());
-            };
-            rows.select::<D>(complete, rows.mode.limit_after_us(last_us).min(limit_us), "")
-        } else {
-            rows.select::<D>(complete, limit_us, suffix)
-        };
-        connection.select(&sql).await.map_err(read_error)?;
+        if !self.tables.contains_key(&rows.name) {
+            let offset = self.first_offset(rows, clock);
+            let window = Scanner { connection, rows }.restore(offset).await?;
+            self.tables.insert(rows.name.clone(), Progress { window, next_search: Instant::now() });
+        }
+        let Progress { window, next_search } =
+            self.tables.get_mut(&rows.name).expect("it was inserted above");
+        let mut poll = Poll { connection, rows, window, config: &self.config, out: &self.out };
+        let started_at = Instant::now();
+        let is_bulk = rows.mode.selected().next().is_none();
+        if !is_bulk && started_at >= *next_search {
+            let before = poll.window.offset();
+            let mut scanner = Scanner { connection: &mut *poll.connection, rows };
+            let (late, settled) = scanner.search(poll.window).await?;
+            *next_search = Instant::now() + SEARCH_PAUSE * started_at.elapsed();
+            if let Some(span) = late {
+                poll.send_late_rows(span).await?;
+            }
+            poll.window.settle(settled);
+            if poll.window.offset() != before {
+                let passed = Some((rows.partition.clone(), poll.offset()));
+                poll.send(Batch { records: Vec::new(), passed }).await;
+            }
+        }
+        let sent = poll.send_new_rows(clock).await;
+        poll.window.end_read();
+        sent
+    }
+}
+
+/// One poll of a table. The window advances with each record, so reading resumes after that record
+/// if the connection is lost.
+struct Poll<'a, D: SourceDialect> {
+    connection: &'a mut D,
+    rows: &'a Rows<D::Form>,
+    window: &'a mut Window,
+    config: &'a SourceConfig,
+    out: &'a mpsc::Sender<Result<Batch, ConnectError>>,
+}
+
+impl<D: SourceDialect> Poll<'_, D> {
+    async fn send_late_rows(&mut self, span: Span) -> Result<(), ConnectError> {
+        let rows = self.rows;
+        let read_error = |error: D::Error| rows.read_error(error);
+        self.connection.select(&rows.select_span::<D>(span, true)).await.map_err(read_error)?;
+        let mut search = Search::new(span);
+        loop {
+            let fetched = self.fetch().await?;
+            if fetched.is_empty() {
+                return self.connection.run("COMMIT").await.map_err(read_error);
+            }
+            let mut records = Vec::new();
+            for row in fetched {
+                let id = rows.id::<D>(&row)?;
+                if span.contains(id.position) && search.is_late(self.window, id) {
+                    self.window.remember(id);
+                    records.extend(rows.record::<D>(&row)?.map(|record| self.with_offset(record)));
+                }
+            }
+            self.send(Batch { records, passed: None }).await;
+        }
+    }
+
+    async fn send_new_rows(&mut self, clock: Clock) -> Result<(), ConnectError> {
+        let rows = self.rows;
+        let read_error = |error: D::Error| rows.read_error(error);
+        let Some(sql) = self.new_rows_query(clock).await? else { return Ok(()) };
+        self.connection.select(&sql).await.map_err(read_error)?;
         // A row's position can be used as an offset only if no other row with that position follows,
         // so each record is held until the next row is read. A skipped row has no record.
         let mut waiting: Option<(Option<ConnectRecord>, Position)> = None;
+        let mut tied: Vec<RowId> = Vec::new();
         loop {
-            let fetched = connection.fetch(self.config.batch_rows).await.map_err(read_error)?;
+            let fetched = self.fetch().await?;
             let is_end = fetched.is_empty();
-            if !self.config.accepts_milliseconds {
-                rows.report_dropped_microseconds(&fetched);
-            }
-            let mut batch = Vec::with_capacity(fetched.len() + 1);
+            let mut records = Vec::with_capacity(fetched.len() + 1);
             for row in fetched {
-                let next = rows.position::<D>(&row)?;
-                if let Some((record, position)) = waiting.replace((rows.record::<D>(&row)?, next)) {
-                    if next > position {
-                        complete = position;
+                let id = rows.id::<D>(&row)?;
+                let next = (rows.record::<D>(&row)?, id.position);
+                if let Some((record, position)) = waiting.replace(next) {
+                    if id.position > position {
+                        self.window.advance(position, &mut tied);
                     }
-                    batch.extend(record.map(|record| source_record(record, complete)));
+                    records.extend(record.map(|record| self.with_offset(record)));
+                }
+                // The window forgets a position that has more rows than it can hold.
+                if tied.len() <= ROWS_MAX {
+                    tied.push(id);
                 }
             }
             if is_end && let Some((record, last)) = waiting.take() {
-                complete = last;
-                batch.extend(record.map(|record| source_record(record, last)));
+                self.window.advance(last, &mut tied);
+                records.extend(record.map(|record| self.with_offset(record)));
             }
-            if !batch.is_empty() && self.out.send(Ok(batch)).await.is_err() {
-                return std::future::pending().await;
-            }
-            // If the connection is lost from here on, reading resumes after these rows.
-            self.positions.insert(rows.name.clone(), complete);
+            self.send(Batch { records, passed: None }).await;
             if is_end {
-                return connection.run("COMMIT").await.map_err(read_error);
+                return self.connection.run("COMMIT").await.map_err(read_error);
             }
+        }
+    }
+
+    /// Builds the query for the rows after the window, or returns `None` if there are none.
+    async fn new_rows_query(&mut self, clock: Clock) -> Result<Option<String>, ConnectError> {
+        let rows = self.rows;
+        let SourceConfig { suffix, zone, delay_ms, batch_rows, .. } = self.config;
+        let head = self.window.head();
+        let limit_us = rows.mode.earliest_time_us(clock, zone, delay_ms.saturating_mul(1000));
+        if !rows.mode.is_split_by(suffix) {
+            return Ok(Some(rows.select::<D>(head, limit_us, suffix)));
+        }
+        // The next query begins after the last row's time, so this one must return all rows with
+        // that time. The suffix therefore determines only this query's end time.
+        let positions = rows.select_positions::<D>(head, limit_us, suffix);
+        let last_us = last_time_us(self.connection, rows, &positions, *batch_rows).await?;
+        Ok(last_us.map(|us| rows.select::<D>(head, rows.mode.limit_after_us(us).min(limit_us), "")))
+    }
+
+    async fn fetch(&mut self) -> Result<Vec<Row>, ConnectError> {
+        let fetched = self.connection.fetch(self.config.batch_rows).await;
+        let fetched = fetched.map_err(|error| self.rows.read_error(error))?;
+        if !self.config.accepts_milliseconds {
+            self.rows.report_dropped_microseconds(&fetched);
+        }
+        Ok(fetched)
+    }
+
+    fn offset(&self) -> Json {
+        let convert = |position| self.rows.mode.offset_of(position, &self.config.zone);
+        self.window.offset().map(convert).to_json(!self.config.keeps_doubles)
+    }
+
+    fn with_offset(&self, record: ConnectRecord) -> SourceRecord {
+        SourceRecord { record, partition: self.rows.partition.clone(), offset: self.offset() }
+    }
+
+    async fn send(&mut self, batch: Batch) {
+        let is_empty = batch.records.is_empty() && batch.passed.is_none();
+        if !is_empty && self.out.send(Ok(batch)).await.is_err() {
+            // The task has stopped, and is about to abort the reader.
+            std::future::pending::<()>().await;
         }
     }
 }
@@ -208,7 +307,7 @@ async fn last_time_us<D: SourceDialect>(
     sql: &str,
     batch_rows: usize,
 ) -> Result<Option<i64>, ConnectError> {
-    let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
+    let read_error = |error: D::Error| rows.read_error(error);
     connection.select(sql).await.map_err(read_error)?;
     let mut last_us = None;
     loop {

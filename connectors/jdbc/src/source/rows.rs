@@ -15,8 +15,10 @@ use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeK
 use super::granularity::{EpochFormat, GRANULARITY, dropped_us, has_milliseconds};
 use super::mode::{Mode, ModeColumns};
 use super::position::Position;
-use crate::Quotes;
+use super::tables::TableType;
+use super::window::{RowId, Span, hash};
 use crate::times::{convert_ms, shift_time_of_day};
+use crate::{DatabaseError, Quotes};
 
 /// The name that identifies the connector's query in offsets.
 pub const QUERY: &str = "query";
@@ -35,6 +37,8 @@ pub struct Rows<Form> {
     topic: String,
     tolerance: Tolerance,
     epoch_format: Option<EpochFormat>,
+    /// Whether rows with the same position are told apart by their values.
+    compares_values: bool,
 }
 
 impl<Form> Rows<Form> {
@@ -75,7 +79,10 @@ impl<Form> Rows<Form> {
         });
         let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
         let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
+        // A query or view can have a value that differs each time, such as the current time.
+        let is_stored = config.query.is_none() && !config.tables.types.contains(&TableType::View);
         Ok(Rows {
+            compares_values: is_stored && mode.has_only_time(),
             origin,
             mode,
             partition,
@@ -96,13 +103,7 @@ impl<Form> Rows<Form> {
         limit_us: i64,
         suffix: &str,
     ) -> String {
-        let selected: Vec<&str> = self
-            .columns
-            .iter()
-            .map(|column| column.selected.as_str())
-            .chain(self.mode.selected())
-            .collect();
-        self.query::<D>(&selected, position, limit_us, suffix)
+        self.query::<D>(true, &self.mode.condition::<D>(position, limit_us), suffix)
     }
 
     /// Builds the same query as [`select`](Self::select), but selects only the row positions.
@@ -112,23 +113,34 @@ impl<Form> Rows<Form> {
         limit_us: i64,
         suffix: &str,
     ) -> String {
-        let selected: Vec<&str> = self.mode.selected().collect();
-        self.query::<D>(&selected, position, limit_us, suffix)
+        self.query::<D>(false, &self.mode.condition::<D>(position, limit_us), suffix)
     }
 
-    fn query<D: SourceDialect>(
-        &self,
-        selected: &[&str],
-        position: Position,
-        limit_us: i64,
-        suffix: &str,
-    ) -> String {
-        format!(
-            "SELECT {} FROM {}{} {suffix}",
-            selected.join(", "),
-            self.origin.sql(Quotes(Some(D::QUOTE))),
-            self.mode.condition::<D>(position, limit_us),
-        )
+    /// Builds the query for the rows of a span. Unless `is_whole`, it selects only what
+    /// [`id`](Self::id) needs.
+    pub fn select_span<D: SourceDialect>(&self, span: Span, is_whole: bool) -> String {
+        self.query::<D>(is_whole || self.compares_values, &self.mode.span_condition::<D>(span), "")
+    }
+
+    fn query<D: SourceDialect>(&self, is_whole: bool, condition: &str, suffix: &str) -> String {
+        let columns = self.columns.iter().filter(|_| is_whole).map(|column| &*column.selected);
+        let selected: Vec<&str> = columns.chain(self.mode.selected()).collect();
+        let origin = self.origin.sql(Quotes(Some(D::QUOTE)));
+        format!("SELECT {} FROM {origin}{condition} {suffix}", selected.join(", "))
+    }
+
+    /// Converts the error of a query for these rows.
+    pub fn read_error(&self, error: impl DatabaseError) -> ConnectError {
+        error.into_task_error(&format!("cannot read {}", self.name))
+    }
+
+    /// Identifies a row.
+    ///
+    /// # Errors
+    /// The row has no valid position.
+    pub fn id<D: SourceDialect>(&self, row: &Row) -> Result<RowId, ConnectError> {
+        let content = self.compares_values.then(|| hash(row));
+        Ok(RowId { position: self.position::<D>(row)?, content })
     }
 
     /// Reads a row's position.

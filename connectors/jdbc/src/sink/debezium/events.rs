@@ -167,8 +167,9 @@ fn structure(value: &Value) -> Option<&Struct> {
 fn envelope(record: &ConnectRecord) -> Option<&Struct> {
     let value = structure(&record.value.value)?;
     let is_envelope = match &value.schema.name {
-        Some(name) => name.ends_with(".Envelope"),
-        None => value.get("op").is_some() && value.get("after").is_some(),
+        Some(name) if name != "Envelope" => name.ends_with(".Envelope"),
+        // The Protobuf converter omits the package from the name by default.
+        _ => value.get("op").is_some() && value.get("after").is_some(),
     };
     is_envelope.then_some(value)
 }

@@ -8,7 +8,7 @@ use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connect_warnings::{resolve, warn};
 
 use super::events::{EventReader, Handling, is_delete_event};
-use crate::sink::changes::Batch;
+use crate::sink::changes::{Batch, partition_of};
 
 /// The assigned partitions, each with whether its last record was a delete event, if it had one.
 #[derive(Default)]
@@ -48,6 +48,11 @@ impl Partitions {
         )))
     }
 
+    /// Returns the assigned topics, once for each partition.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.keys().map(|partition| &partition.topic)
+    }
+
     /// Returns whether the previous record in a record's partition is a delete event, or `None` if
     /// the task has not received that record.
     pub fn follows_delete(&self, batch: Batch<'_>, index: usize) -> Option<bool> {
@@ -66,10 +71,6 @@ impl Partitions {
             self.0.insert(partition_of(&group[0]), Some(is_delete_event(&batch.records[end - 1])));
         }
     }
-}
-
-fn partition_of(position: &RecordPosition) -> SinkPartition {
-    SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition }
 }
 
 fn is_same_partition(left: &RecordPosition, right: &RecordPosition) -> bool {

@@ -1,0 +1,327 @@
+//! Tracks the part of a table in which a transaction may still commit a row. Performs no I/O.
+//!
+//! A row gets its ID or timestamp before it commits, so it can appear behind rows that have already
+//! been read. The source does not wait for such rows. It remembers the rows between a settled
+//! position and the last row that it has read, and searches that window again. A position settles
+//! once it is older than [`GRACE`], and the transactions that were open when it was read have ended.
+//!
+//! The offset holds both positions and a digest of the rows between them. If those rows have another
+//! digest after a restart, all of them are sent again.
+//!
+//! A full window forgets its oldest rows. They settle, unless a transaction is known to be writing to
+//! the table. In that case, they are sent again when it ends.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::position::{Offset, Position};
+
+/// Time for which late rows are expected without any sign of their transaction. It exceeds MySQL's
+/// default lock timeout, during which a statement keeps the time at which it began.
+const GRACE: Duration = Duration::from_secs(60);
+/// Maximum number of rows that a window remembers.
+pub const ROWS_MAX: usize = 100_000;
+
+/// Identifies a version of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RowId {
+    pub position: Position,
+    /// A hash of the row's values, if rows with the same position are told apart.
+    pub content: Option<u64>,
+}
+
+/// Returns a hash that is the same in every process. A change of the algorithm causes duplicates
+/// after an upgrade, but no loss.
+pub fn hash(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// The positions after the first, up to and including the second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    pub after: Position,
+    pub last: Position,
+}
+
+impl Span {
+    fn new(after: Position, last: Position) -> Option<Span> {
+        (after < last).then_some(Span { after, last })
+    }
+
+    pub fn contains(self, position: Position) -> bool {
+        self.after < position && position <= self.last
+    }
+}
+
+/// A transaction of another session.
+#[derive(Clone, Debug)]
+pub struct OpenTransaction {
+    pub id: String,
+    /// Whether it has written to the table.
+    pub is_writing: bool,
+    /// The position after which its rows are. `None` means that it began after the last
+    /// observation that did not list it.
+    pub after: Option<Position>,
+}
+
+/// A table's position, and the rows before it that have not settled.
+pub struct Window {
+    /// The last position whose rows have been read.
+    head: Position,
+    settled: Position,
+    /// The position after which `rows` is complete. It is not before `settled`.
+    forgotten: Position,
+    /// The rows that have been sent, each with the number of its copies.
+    rows: BTreeMap<RowId, u64>,
+    /// The sum of the hashes of `rows`.
+    digest: u64,
+    /// Earlier values of `head` that are younger than [`GRACE`].
+    heads: VecDeque<(Instant, Position)>,
+    /// The latest value of `head` that was older than [`GRACE`] at the last observation.
+    aged: Position,
+    /// The open transactions, each with the position after which its rows are.
+    transactions: BTreeMap<String, Position>,
+    /// Whether a transaction that writes to the table has been open for two observations.
+    is_held: bool,
+}
+
+impl Window {
+    /// Creates a window that remembers no rows.
+    pub fn new(head: Position, settled: Position) -> Window {
+        Window {
+            head,
+            settled,
+            forgotten: settled,
+            rows: BTreeMap::new(),
+            digest: 0,
+            heads: VecDeque::new(),
+            aged: settled,
+            transactions: BTreeMap::new(),
+            is_held: false,
+        }
+    }
+
+    pub fn head(&self) -> Position {
+        self.head
+    }
+
+    /// Returns the state from which a restarted task continues.
+    pub fn offset(&self) -> Offset {
+        let unsettled = (self.settled < self.head).then_some((self.settled, self.digest));
+        Offset { position: self.head, unsettled }
+    }
+
+    /// Returns the span whose rows are remembered, unless it is empty.
+    pub fn remembered(&self) -> Option<Span> {
+        Span::new(self.forgotten, self.head)
+    }
+
+    /// Returns the span that has been forgotten without settling, unless it is empty.
+    pub fn overflow(&self) -> Option<Span> {
+        Span::new(self.settled, self.forgotten)
+    }
+
+    /// Moves the head to the next position, and takes all rows that have that position.
+    pub fn advance(&mut self, position: Position, rows: &mut Vec<RowId>) {
+        self.head = position;
+        if self.settled == self.forgotten && position.follows(self.settled) {
+            self.settle(position);
+        }
+        if rows.len() > ROWS_MAX {
+            self.forget(position);
+        }
+        for row in rows.drain(..) {
+            self.remember(row);
+        }
+    }
+
+    /// Records that a row has been sent.
+    pub fn remember(&mut self, row: RowId) {
+        // A position cannot settle while more of its rows may follow.
+        if !self.is_held && self.forgotten < row.position {
+            self.settled = self.forgotten;
+        }
+        if row.position <= self.forgotten {
+            return;
+        }
+        *self.rows.entry(row).or_default() += 1;
+        self.digest = self.digest.wrapping_add(hash(&row));
+        if self.rows.len() > ROWS_MAX
+            && let Some((oldest, _)) = self.rows.first_key_value()
+        {
+            self.forget(oldest.position);
+        }
+    }
+
+    /// Records the open transactions before a search, and returns the position that settles once
+    /// that search has sent the late rows.
+    pub fn observe(&mut self, now: Instant, open: Vec<OpenTransaction>) -> Position {
+        let earlier = std::mem::take(&mut self.transactions);
+        self.is_held = open.iter().any(|open| open.is_writing && earlier.contains_key(&open.id));
+        for OpenTransaction { id, after, .. } in open {
+            let after = earlier.get(&id).copied().or(after).unwrap_or(self.aged);
+            self.transactions.insert(id, after);
+        }
+        if self.heads.back().is_none_or(|(_, head)| *head < self.head) {
+            self.heads.push_back((now, self.head));
+        }
+        while let Some(&(_, head)) = self.heads.front().filter(|(at, _)| now - *at >= GRACE) {
+            self.aged = head;
+            self.heads.pop_front();
+        }
+        self.transactions.values().copied().fold(self.aged, Position::min)
+    }
+
+    /// Makes the next search send the forgotten rows again, if their transaction has ended.
+    pub fn reopen(&mut self) {
+        if !self.is_held {
+            self.forgotten = self.settled;
+        }
+    }
+
+    /// Lets the forgotten rows settle after a complete read, unless a transaction holds them.
+    pub fn end_read(&mut self) {
+        if !self.is_held {
+            self.settled = self.forgotten;
+        }
+    }
+
+    /// Stops looking for rows up to a position, and for the consecutive IDs that follow it.
+    pub fn settle(&mut self, position: Position) {
+        if self.is_held && self.overflow().is_some() {
+            return;
+        }
+        self.forget(position);
+        while let Some(next) = self.rows.first_key_value().map(|(row, _)| row.position)
+            && next.follows(self.forgotten)
+        {
+            self.forget(next);
+        }
+        self.settled = self.forgotten;
+    }
+
+    fn forget(&mut self, last: Position) {
+        self.forgotten = self.forgotten.max(last);
+        while let Some(entry) = self.rows.first_entry().filter(|row| row.key().position <= last) {
+            let (row, copies) = entry.remove_entry();
+            self.digest = self.digest.wrapping_sub(hash(&row).wrapping_mul(copies));
+        }
+    }
+
+    /// Forgets all copies of a row, so that the next search sends them again.
+    pub fn remove(&mut self, row: RowId) {
+        let copies = self.rows.remove(&row).unwrap_or(0);
+        self.digest = self.digest.wrapping_sub(hash(&row).wrapping_mul(copies));
+    }
+}
+
+/// Compares the rows of a query, which are ordered by position, with a window.
+pub struct Search {
+    /// The position of the last row, and the position before it.
+    current: Span,
+    /// How often each remembered row at the current position has been found.
+    copies: BTreeMap<RowId, u64>,
+    /// The smallest span that contains the late rows.
+    pub late: Option<Span>,
+    /// Late rows that cannot be told apart from rows that have been sent.
+    pub ambiguous: Vec<RowId>,
+}
+
+impl Search {
+    pub fn new(span: Span) -> Search {
+        let current = Span { after: span.after, last: span.after };
+        Search { current, copies: BTreeMap::new(), late: None, ambiguous: Vec::new() }
+    }
+
+    /// Returns true if the next row has not been sent.
+    pub fn is_late(&mut self, window: &Window, row: RowId) -> bool {
+        if row.position != self.current.last {
+            self.current = Span { after: self.current.last, last: row.position };
+            self.copies.clear();
+        }
+        if let Some(&sent) = window.rows.get(&row) {
+            let copies = self.copies.entry(row).or_default();
+            *copies += 1;
+            if *copies <= sent {
+                return false;
+            }
+            if *copies == sent + 1 && row.content.is_none() {
+                self.ambiguous.push(row);
+            }
+        } else if self.copies.len() < ROWS_MAX {
+            self.copies.insert(row, 1);
+        }
+        let after = self.late.map_or(self.current.after, |late| late.after);
+        self.late = Some(Span { after, last: row.position });
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(number: i64) -> Position {
+        Position { timestamp_us: None, incrementing: Some(number) }
+    }
+
+    fn row(number: i64) -> RowId {
+        RowId { position: id(number), content: None }
+    }
+
+    fn read(window: &mut Window, numbers: impl IntoIterator<Item = i64>) {
+        for number in numbers {
+            window.advance(id(number), &mut vec![row(number)]);
+        }
+        window.end_read();
+    }
+
+    fn open(id: &str, is_writing: bool) -> Vec<OpenTransaction> {
+        vec![OpenTransaction { id: id.to_owned(), is_writing, after: None }]
+    }
+
+    #[test]
+    fn consecutive_ids_settle_at_once_and_a_gap_is_searched() {
+        let mut window = Window::new(id(0), id(0));
+        read(&mut window, [1, 2, 4, 5]);
+        let span = window.remembered().unwrap();
+        assert_eq!(span, Span { after: id(2), last: id(5) });
+        let mut search = Search::new(span);
+        assert_eq!([3, 4, 5].map(|n| search.is_late(&window, row(n))), [true, false, false]);
+        assert_eq!(search.late, Some(Span { after: id(2), last: id(3) }));
+        window.remember(row(3));
+        window.settle(id(0));
+        assert_eq!(window.offset(), Offset { position: id(5), unsettled: None });
+    }
+
+    #[test]
+    fn a_gap_lasts_until_it_is_old_and_its_transactions_have_ended() {
+        let start = Instant::now();
+        let mut window = Window::new(id(0), id(0));
+        read(&mut window, [2]);
+        assert_eq!(window.observe(start, Vec::new()), id(0));
+        assert_eq!(window.observe(start + GRACE / 2, open("long", false)), id(0));
+        assert_eq!(window.observe(start + 100 * GRACE, open("long", false)), id(0));
+        assert_eq!(window.observe(start + 101 * GRACE, open("later", true)), id(2));
+    }
+
+    #[test]
+    fn a_full_window_is_read_again_only_after_a_transaction_that_writes_to_the_table() {
+        for is_writing in [false, true] {
+            let mut window = Window::new(id(0), id(0));
+            for _ in 0..2 {
+                window.observe(Instant::now(), open("long", is_writing));
+            }
+            read(&mut window, (1..).map(|n| 2 * n).take(ROWS_MAX + 5));
+            assert_eq!(window.rows.len(), ROWS_MAX);
+            window.observe(Instant::now(), Vec::new());
+            window.reopen();
+            assert_eq!(window.remembered().unwrap().after, id(if is_writing { 0 } else { 10 }));
+        }
+    }
+}
