@@ -24,6 +24,10 @@ const DATA: &str = "org.apache.kafka.connect.errors.DataException";
 const RETRIABLE: &str = "org.apache.kafka.connect.errors.RetriableException";
 const CONFIG: &str = "org.apache.kafka.common.config.ConfigException";
 
+/// Marks a cause that only holds the sensitive message of the error before it. The cause of that
+/// error follows.
+const SENSITIVE: &str = "ottla.SensitiveMessage";
+
 impl ConnectError {
     /// Creates an error with the given Java exception class.
     pub fn with_class(class: &'static str, message: impl Into<String>) -> Self {
@@ -68,7 +72,46 @@ impl ConnectError {
 
     /// Sets the cause of the error.
     pub fn caused_by(self, cause: ConnectError) -> Self {
+        let cause = match self.cause {
+            Some(sensitive) if sensitive.class == SENSITIVE => sensitive.caused_by(cause),
+            _ => cause,
+        };
         Self { cause: Some(Box::new(cause)), ..self }
+    }
+
+    /// Adds an alternative message that may quote a record's values.
+    ///
+    /// The worker writes the alternative to the dead-letter queue. Statuses and logs show it only
+    /// with `errors.log.include.messages=true`.
+    ///
+    /// ```
+    /// # use ottla_connect_api::ConnectError;
+    /// let error = ConnectError::data("invalid card").with_sensitive_message("invalid card 4111");
+    /// assert!(!error.trace().contains("4111"));
+    /// assert_eq!(error.revealed().message, "invalid card 4111");
+    /// ```
+    #[must_use]
+    pub fn with_sensitive_message(self, message: impl Into<String>) -> Self {
+        let sensitive = Self { cause: self.cause, ..Self::with_class(SENSITIVE, message) };
+        Self { cause: Some(Box::new(sensitive)), ..self }
+    }
+
+    /// Replaces the messages of the error and its causes with their
+    /// [sensitive messages](Self::with_sensitive_message).
+    #[must_use]
+    pub fn revealed(self) -> Self {
+        match self.cause.map(|cause| cause.revealed()) {
+            Some(sensitive) if sensitive.class == SENSITIVE => {
+                Self { class: self.class, ..sensitive }
+            }
+            cause => Self { cause: cause.map(Box::new), ..self },
+        }
+    }
+
+    /// Iterates over the causes, outermost first, without their sensitive messages.
+    pub fn causes(&self) -> impl Iterator<Item = &ConnectError> {
+        let causes = std::iter::successors(self.cause.as_deref(), |error| error.cause.as_deref());
+        causes.filter(|cause| cause.class != SENSITIVE)
     }
 
     /// Returns whether the call may succeed if it is retried.
@@ -79,10 +122,8 @@ impl ConnectError {
     /// Formats the error and its causes, one per line, like a Java stack trace without the frames.
     pub fn trace(&self) -> String {
         let mut text = format!("{}: {}\n", self.class, self.message);
-        let mut cause = self.cause.as_deref();
-        while let Some(error) = cause {
+        for error in self.causes() {
             text.push_str(&format!("Caused by: {}: {}\n", error.class, error.message));
-            cause = error.cause.as_deref();
         }
         text
     }
@@ -96,6 +137,21 @@ impl fmt::Display for ConnectError {
 
 impl std::error::Error for ConnectError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.cause.as_deref().map(|cause| cause as _)
+        self.causes().next().map(|cause| cause as _)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sensitive_messages_appear_only_when_they_are_revealed() {
+        let inner = ConnectError::data("inner").with_sensitive_message("inner 1");
+        let error = ConnectError::connect("outer").with_sensitive_message("outer 2");
+        let error = error.caused_by(inner);
+        assert_eq!(error.trace(), format!("{CONNECT}: outer\nCaused by: {DATA}: inner\n"));
+        let expected = ConnectError::connect("outer 2").caused_by(ConnectError::data("inner 1"));
+        assert_eq!(error.revealed(), expected);
     }
 }

@@ -6,6 +6,7 @@
 //! # Layout
 //! - [`data`]: schemas and values
 //! - [`record`]: records with a key, a value and headers
+//! - [`removal`]: requests to delete the rows that a database removed without logging them
 //! - [`convert`]: serialization and deserialization
 //! - [`transform`]: single message transforms and their predicates
 //! - [`config`]: setting definitions and validation
@@ -27,6 +28,7 @@ pub mod json;
 pub mod names;
 pub mod process;
 pub mod record;
+pub mod removal;
 pub mod transform;
 pub mod unread;
 

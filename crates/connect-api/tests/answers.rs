@@ -11,7 +11,9 @@ use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::transform::{self, Found};
 
 /// Deliberate differences from Kafka: a substring of the test case, and the reason.
-const KNOWN_DIFFERENCES: [(&str, &str); 14] = [
+const KNOWN_DIFFERENCES: &[(&str, &str)] = &[
+    ("{\"text\":\"1.123456789\"", "Kafka rounds the number to a float"),
+    ("{\"text\":\"16777217.5", "the same"),
     (
         "\"fields\":\"id,name,score,flag,at,price",
         "Kafka masks a decimal with a zero that its schema refuses",
@@ -74,9 +76,11 @@ impl Envelope {
 }
 
 fn config(case: &Json) -> Properties {
-    let Some(Json::Object(members)) = case.get("config") else { return Properties::new() };
+    let members = case.get("config").map(Json::members).unwrap_or_default();
     let text = |value: &Json| value.as_str().expect("a valid string").to_owned();
-    members.iter().map(|(key, value)| (key.clone(), text(value))).collect()
+    let kafka_default = ("replace.null.with.default".to_owned(), "true".to_owned());
+    let own = members.iter().map(|(key, value)| (key.clone(), text(value)));
+    [kafka_default].into_iter().chain(own).collect()
 }
 
 fn transformed(case: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
@@ -180,7 +184,7 @@ fn results_match_apache_kafka() {
         } else {
             converted(case, &envelope)
         };
-        let ours = sorted(result.unwrap_or_else(|error| {
+        let ours = sorted(result.map_err(ConnectError::revealed).unwrap_or_else(|error| {
             Json::object([
                 ("error", Json::from(error.class.as_ref())),
                 ("message", error.message.into()),

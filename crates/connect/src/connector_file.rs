@@ -5,12 +5,15 @@ use ottla_connect_api::json::Json;
 
 use crate::herder::SubmittedConfig;
 use crate::json_syntax;
+use crate::store::TargetState;
 
 /// A connector from a file: properties, a JSON object of settings, or the body of `POST /connectors`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ConnectorFile {
     pub(crate) name: String,
     pub(crate) config: SubmittedConfig,
+    /// The request body's `initial_state`.
+    pub(crate) target: Option<TargetState>,
 }
 
 impl ConnectorFile {
@@ -19,6 +22,7 @@ impl ConnectorFile {
     /// # Errors
     /// Fails if the text is not in one of the supported formats.
     pub fn parse(text: &str) -> Result<ConnectorFile, ConnectError> {
+        let mut target = None;
         let config: SubmittedConfig =
             match json_syntax::parse(text.as_bytes(), Json::parse_as_texts) {
                 Ok(json) => {
@@ -28,6 +32,9 @@ impl ConnectorFile {
                         return Err(ConnectError::config("the file is not a JSON object"));
                     };
                     let mut members = members.clone();
+                    if config.is_some() {
+                        target = initial_state(&json)?;
+                    }
                     if config.is_some()
                         && let Some(name) = json.get("name")
                     {
@@ -57,8 +64,15 @@ impl ConnectorFile {
                 }
             };
         let name = config.iter().find(|(key, _)| key == "name").and_then(|(_, name)| name.clone());
-        Ok(ConnectorFile { name: name.unwrap_or_default(), config })
+        Ok(ConnectorFile { name: name.unwrap_or_default(), config, target })
     }
+}
+
+fn initial_state(body: &Json) -> Result<Option<TargetState>, ConnectError> {
+    let state = body.get("initial_state").filter(|state| !state.is_null());
+    let invalid = || ConnectError::config("initial_state must be RUNNING, PAUSED or STOPPED");
+    let parse = |state: &Json| state.as_str().and_then(TargetState::from_initial_state);
+    state.map(|state| parse(state).ok_or_else(invalid)).transpose()
 }
 
 #[cfg(test)]
@@ -78,6 +92,16 @@ mod tests {
         assert_eq!(read(r#"{"name":"a","rate":1.50}"#), read("name=a\nrate=1.50"));
         assert_eq!(read(r#"{"name":"a","config":{"tasks.max":"1"}}"#), properties);
         assert!(ConnectorFile::parse(r#"{"name":"a","config":{"b":{}}}"#).is_err());
+    }
+
+    #[test]
+    fn a_request_body_sets_the_initial_state() {
+        let read = |state: &str| {
+            let text = format!(r#"{{"name":"a","config":{{}},"initial_state":"{state}"}}"#);
+            ConnectorFile::parse(&text).map(|file| file.target)
+        };
+        assert_eq!(read("paused"), Ok(Some(TargetState::Paused)));
+        assert!(read("PAUSE").is_err());
     }
 
     #[test]

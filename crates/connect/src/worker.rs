@@ -192,7 +192,8 @@ impl Worker {
             let mut attempts_left = if self.group.is_some() { WRITE_ATTEMPTS } else { 1 };
             loop {
                 attempts_left -= 1;
-                match self.herder.put_file(&connector.name, connector.config.clone()).await {
+                let config = connector.config.clone();
+                match self.herder.put_file(&connector.name, config, connector.target).await {
                     Ok(_) => return Ok(()),
                     Err(error) if error.status >= 500 && attempts_left > 0 => {
                         sleep(WRITE_RETRY_BACKOFF).await;

@@ -50,7 +50,7 @@ fn the_failure_of_a_sink_quotes_no_masked_record() {
             "value.converter": "org.apache.kafka.connect.json.JsonConverter",
             "value.converter.schemas.enable": "false", "transforms": "cast",
             "transforms.cast.type": "org.apache.kafka.connect.transforms.Cast$Value",
-            "transforms.cast.spec": "card:int32"}}"#,
+            "transforms.cast.spec": "card:int32", "errors.log.include.messages": "true"}}"#,
         setup.directory().join("out.txt").display()
     );
     worker.request_ok("PUT", "/connectors/out/config", &config);
@@ -62,6 +62,12 @@ fn the_failure_of_a_sink_quotes_no_masked_record() {
             status.is_some_and(|(_, body)| body.contains("xyzzy"))
         });
     }
+    let by_default = config.replace(r#", "errors.log.include.messages": "true""#, "");
+    worker.request_ok("PUT", "/connectors/default/config", &by_default);
+    until_true("the status has the reason without the value", || {
+        let status = worker.request("GET", "/connectors/default/status", "");
+        status.is_some_and(|(_, body)| body.contains("out of range") && !body.contains("xyzzy"))
+    });
     let mut browser = Browser::new(address(&setup));
     for page in ["/connectors?name=out", "/connectors?name=matching", "/connectors", "/"] {
         browser.await_text(page, "the reason is hidden").assert_not_contains("xyzzy");

@@ -1,5 +1,6 @@
 //! The JSON converter, with or without a schema envelope around each value.
 
+mod numbers;
 mod reading;
 mod text;
 
@@ -9,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-use self::reading::{Reading, VALUE_BYTES};
+use self::reading::{Defaults, Reading, VALUE_BYTES};
 pub use self::reading::{check_json_size, content_bytes};
 use super::{Converter, converter_type};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, Width, checks};
@@ -24,6 +25,8 @@ use crate::json::Json;
 
 /// The initial buffer capacity for a serialized value.
 const INITIAL_CAPACITY_BYTES: usize = 512;
+
+const REPLACE_NULL: &str = "replace.null.with.default";
 
 const NO_ENVELOPE: &str = "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not \
      contain additional fields. If you are trying to deserialize plain JSON data, set schemas.enable=false in your \
@@ -57,11 +60,11 @@ pub fn config() -> ConfigDef {
             .check(|name, value| checks::one_of_any_case(name, value, &["NUMERIC", "BASE64"]))
             .shown("Serialization", 0, Width::Medium, "Decimal Format"),
         key(
-            "replace.null.with.default",
+            REPLACE_NULL,
             ConfigType::Boolean,
-            "Whether to replace null with the field's default.",
+            "Whether to replace null in an optional field with the field's default.",
         )
-        .or("true")
+        .or("false")
         .importance(Importance::Low)
         .shown("Serialization", 1, Width::Medium, "Replace null with default"),
     ])
@@ -71,7 +74,7 @@ pub fn config() -> ConfigDef {
 pub struct JsonConverter {
     with_schemas: bool,
     decimals_as_numbers: bool,
-    replace_null: bool,
+    defaults: Defaults,
     /// `schema.content`.
     schema: Option<Arc<Schema>>,
     /// The last schema written, and its text.
@@ -100,10 +103,17 @@ impl JsonConverter {
                 schema_from_json(&Json::parse(text.as_bytes()).map_err(invalid)?)?
             }
         };
+        let defaults = if settings.flag(REPLACE_NULL) {
+            Defaults::Always
+        } else if properties.contains_key(REPLACE_NULL) {
+            Defaults::Never
+        } else {
+            Defaults::UnlessNullable
+        };
         Ok(Self {
             with_schemas: settings.flag("schemas.enable"),
             decimals_as_numbers: settings.string("decimal.format").eq_ignore_ascii_case("NUMERIC"),
-            replace_null: settings.flag("replace.null.with.default"),
+            defaults,
             schema,
             written: Mutex::default(),
             read: Mutex::default(),
@@ -123,17 +133,18 @@ impl JsonConverter {
         Self {
             with_schemas: false,
             decimals_as_numbers,
-            replace_null: true,
+            defaults: Defaults::UnlessNullable,
             schema: None,
             written,
             read,
         }
     }
 
-    /// Sets whether nulls are preserved instead of being replaced with the field's default.
+    /// Sets whether nulls in optional fields are preserved, as they are initially, or replaced with
+    /// the field's default.
     #[must_use]
     pub fn keeping_nulls(self, keeps: bool) -> Self {
-        Self { replace_null: !keeps, ..self }
+        Self { defaults: if keeps { Defaults::UnlessNullable } else { Defaults::Always }, ..self }
     }
 
     fn schema_text(&self, schema: &Arc<Schema>) -> Result<String, ConnectError> {
@@ -202,15 +213,11 @@ impl JsonConverter {
     /// Fails if the value does not match its schema or cannot be represented in JSON.
     pub fn to_json(&self, schema: Option<&Schema>, value: &Value) -> Result<Json, ConnectError> {
         if value.is_null() {
-            return match schema {
-                None => Ok(Json::Null),
-                Some(Schema { default: Some(default), .. })
-                    if self.replace_null && !default.is_null() =>
-                {
-                    self.to_json(schema, default)
-                }
-                Some(schema) if schema.optional => Ok(Json::Null),
-                Some(_) => Err(ConnectError::data(
+            let Some(schema) = schema else { return Ok(Json::Null) };
+            return match self.defaults.for_null(schema) {
+                Some(default) => self.to_json(Some(schema), default),
+                None if schema.optional => Ok(Json::Null),
+                None => Err(ConnectError::data(
                     "Conversion error: null value for field that is required and has no default value",
                 )),
             };
@@ -379,7 +386,21 @@ impl Converter for JsonConverter {
                 error,
             ))
         })?;
-        self.read_with(&json, &Reading::new(self.replace_null, Some(bytes.len())))
+        let reading = Reading::new(self.defaults, Some(bytes.len()));
+        let read = self.read_with(&json, &reading);
+        // Keeping the digits of every number is slower, so only these records are parsed twice.
+        if reading.needs_digits.get()
+            && let Ok(exact) = Json::parse_exact(bytes)
+        {
+            let (schema, payload) = match &self.schema {
+                Some(schema) => (Some(Arc::clone(schema)), &exact),
+                None => (self.schema_in(envelope(&json)?.0)?, envelope(&exact)?.1),
+            };
+            let reading = Reading::new(self.defaults, Some(bytes.len()));
+            let value = to_value(schema.as_ref(), payload, &reading, None)?;
+            return Ok(SchemaAndValue { schema, value });
+        }
+        read
     }
 }
 
@@ -389,7 +410,7 @@ impl JsonConverter {
     /// # Errors
     /// Fails if an expected schema is missing or the payload does not match the schema.
     pub fn read(&self, json: &Json) -> Result<SchemaAndValue, ConnectError> {
-        self.read_with(json, &Reading::new(self.replace_null, None))
+        self.read_with(json, &Reading::new(self.defaults, None))
     }
 
     fn read_with(&self, json: &Json, reading: &Reading) -> Result<SchemaAndValue, ConnectError> {
@@ -403,18 +424,17 @@ impl JsonConverter {
                 value: to_value(None, json, reading, None)?,
             });
         }
-        let (schema, payload) = match (json, json.get("schema"), json.get("payload")) {
-            (Json::Object(members), Some(schema), Some(payload)) if members.len() == 2 => {
-                (schema, payload)
-            }
-            _ => {
-                return Err(ConnectError::data(NO_ENVELOPE));
-            }
-        };
+        let (schema, payload) = envelope(json)?;
         let schema = self.schema_in(schema)?;
         let value = to_value(schema.as_ref(), payload, reading, None)?;
         Ok(SchemaAndValue { schema, value })
     }
+}
+
+/// Returns the schema and the payload of an envelope.
+fn envelope(json: &Json) -> Result<(&Json, &Json), ConnectError> {
+    let parts = json.get("schema").zip(json.get("payload"));
+    parts.filter(|_| json.members().len() == 2).ok_or_else(|| ConnectError::data(NO_ENVELOPE))
 }
 
 fn type_name(kind: SchemaType) -> &'static str {
@@ -475,8 +495,12 @@ fn schema_from_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
         }
     }
     if let Some(default) = json.get("default") {
-        let default =
-            to_value(Some(&Arc::new(schema.clone())), default, &Reading::new(true, Some(0)), None)?;
+        let default = to_value(
+            Some(&Arc::new(schema.clone())),
+            default,
+            &Reading::new(Defaults::UnlessNullable, Some(0)),
+            None,
+        )?;
         schema.default = Some(default).filter(|default| !default.is_null());
     }
     Ok(Some(Arc::new(schema)))
@@ -503,7 +527,7 @@ fn fields_from_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
 /// # Errors
 /// Fails if the JSON does not match the schema.
 pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value, ConnectError> {
-    to_value(schema, json, &Reading::new(true, None), None)
+    to_value(schema, json, &Reading::new(Defaults::UnlessNullable, None), None)
 }
 
 /// Converts JSON to a value of `schema`, whose enclosing structs are in `scope`. Without a schema,
@@ -517,8 +541,8 @@ fn to_value(
     let Some(schema) = schema else { return schemaless(json, reading) };
     reading.spend(VALUE_BYTES + json.as_str().map_or(0, str::len))?;
     if json.is_null() {
-        return match &schema.default {
-            Some(default) if reading.replace_null => {
+        return match reading.defaults.for_null(schema) {
+            Some(default) => {
                 reading.spend(content_bytes(default))?;
                 Ok(default.clone())
             }
@@ -529,6 +553,13 @@ fn to_value(
             ))),
         };
     }
+    let is_integer = matches!(
+        schema.kind,
+        SchemaType::Int8 | SchemaType::Int16 | SchemaType::Int32 | SchemaType::Int64
+    );
+    if matches!(json, Json::Double(_)) && (is_integer || schema.is(logical::DECIMAL)) {
+        reading.needs_digits.set(true);
+    }
     if let Some(value) = logical_value(schema, json)? {
         return Ok(value);
     }
@@ -538,29 +569,13 @@ fn to_value(
             "The schema refers to the struct {id}, which does not enclose it"
         ))
     })?;
-    let double = match json {
-        Json::Integer(number) => Some(*number as f64),
-        Json::Double(number) => Some(*number),
-        Json::Number(digits) => digits.parse().ok(),
-        // JSON numbers cannot represent NaN or infinity, so these are written as strings.
-        Json::String(text) if matches!(schema.kind, SchemaType::Float32 | SchemaType::Float64) => {
-            match text.as_str() {
-                "NaN" => Some(f64::NAN),
-                "Infinity" => Some(f64::INFINITY),
-                "-Infinity" => Some(f64::NEG_INFINITY),
-                _ => None,
-            }
-        }
-        _ => None,
-    };
-    let whole = double.map(|double| json.as_i64().unwrap_or(double as i64));
     let value = match schema.kind {
-        SchemaType::Int8 => whole.map(|number| Value::Int8(number as i8)),
-        SchemaType::Int16 => whole.map(|number| Value::Int16(number as i16)),
-        SchemaType::Int32 => whole.map(|number| Value::Int32(number as i32)),
-        SchemaType::Int64 => whole.map(Value::Int64),
-        SchemaType::Float32 => double.map(|number| Value::Float32(number as f32)),
-        SchemaType::Float64 => double.map(Value::Float64),
+        SchemaType::Int8 => numbers::integer(json, schema.kind)?.map(Value::Int8),
+        SchemaType::Int16 => numbers::integer(json, schema.kind)?.map(Value::Int16),
+        SchemaType::Int32 => numbers::integer(json, schema.kind)?.map(Value::Int32),
+        SchemaType::Int64 => numbers::integer(json, schema.kind)?.map(Value::Int64),
+        SchemaType::Float32 => numbers::float(json)?.map(Value::Float32),
+        SchemaType::Float64 => numbers::double(json)?.map(Value::Float64),
         SchemaType::Boolean => match json {
             Json::Boolean(flag) => Some(Value::Boolean(*flag)),
             _ => None,
@@ -583,9 +598,15 @@ fn to_value(
         SchemaType::Struct => match json {
             Json::Object(_) => {
                 let inside = Around::fields_of(schema, scope);
-                let field = |field: &Field| {
-                    let json = json.get(&field.name).unwrap_or(&Json::Null);
-                    to_value(Some(&field.schema), json, reading, Some(&inside))
+                let field = |field: &Field| match (json.get(&field.name), &field.schema.default) {
+                    (None, Some(default)) if reading.defaults != Defaults::Never => {
+                        reading.spend(VALUE_BYTES + content_bytes(default))?;
+                        Ok(default.clone())
+                    }
+                    (json, _) => {
+                        let json = json.unwrap_or(&Json::Null);
+                        to_value(Some(&field.schema), json, reading, Some(&inside))
+                    }
                 };
                 let values = schema.fields.iter().map(field).collect::<Result<_, _>>()?;
                 Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
@@ -647,8 +668,7 @@ fn schemaless(json: &Json, reading: &Reading) -> Result<Value, ConnectError> {
         Json::Null => Value::Null,
         Json::Boolean(flag) => Value::Boolean(*flag),
         Json::Integer(number) => Value::Int64(*number),
-        Json::Double(number) => Value::Float64(*number),
-        Json::Number(digits) => Value::Float64(digits.parse().unwrap_or(f64::NAN)),
+        Json::Double(_) | Json::Number(_) => Value::Float64(numbers::schemaless(json)?),
         Json::String(text) => Value::String(text.clone()),
         Json::Array(items) => Value::Array(
             items.iter().map(|item| schemaless(item, reading)).collect::<Result<_, _>>()?,
@@ -673,7 +693,10 @@ fn logical_value(schema: &Schema, json: &Json) -> Result<Option<Value>, ConnectE
         json.as_i64().ok_or_else(invalid)
     };
     Ok(Some(match schema.name.as_deref() {
-        Some(logical::DATE) => Value::Date(number("Date")?.wrapping_mul(DAY_MS)),
+        Some(logical::DATE) => {
+            let days = i32::try_from(number("Date")?);
+            Value::Date(i64::from(days.map_err(|_| numbers::unfit(json, schema.kind))?) * DAY_MS)
+        }
         Some(logical::TIME) => Value::Date(number("Time")?),
         Some(logical::TIMESTAMP) => Value::Date(number("Timestamp")?),
         Some(logical::DECIMAL) => {
@@ -725,6 +748,54 @@ mod tests {
         let bytes = converter.to_bytes("t", &value).expect("JSON").expect("not null");
         assert_eq!(std::str::from_utf8(&bytes), Ok(text));
         assert_eq!(value.value.to_string(), "Struct{id=7,price=12.34,m={1=1.0E10}}");
+    }
+
+    fn read(properties: &[(&str, &str)], schema: &str, payload: &str) -> Result<String, String> {
+        let pairs = properties.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let converter = JsonConverter::new(&pairs.collect()).expect("valid");
+        let text = Bytes::from(format!(r#"{{"schema":{schema},"payload":{payload}}}"#));
+        let read = converter.to_value("t", Some(&text));
+        read.map(|read| read.value.to_string()).map_err(|error| error.trace())
+    }
+
+    #[test]
+    fn an_explicit_null_is_replaced_only_on_request() {
+        let field =
+            |name| format!(r#"{{"field":"{name}","type":"int8","optional":true,"default":7}}"#);
+        let schema =
+            format!(r#"{{"type":"struct","fields":[{},{}]}}"#, field("null"), field("absent"));
+        for (properties, expected) in [
+            (&[][..], "Struct{absent=7}"),
+            (&[(REPLACE_NULL, "true")], "Struct{null=7,absent=7}"),
+            (&[(REPLACE_NULL, "false")], "Struct{}"),
+        ] {
+            assert_eq!(read(properties, &schema, r#"{"null":null}"#).as_deref(), Ok(expected));
+        }
+        let schema = Schema { default: Some(Value::Int8(7)), ..Schema::optional(SchemaType::Int8) };
+        assert_eq!(converter(true).to_json(Some(&schema), &Value::Null), Ok(Json::Null));
+    }
+
+    #[test]
+    fn exact_numbers_keep_their_value_or_are_rejected() {
+        let decimal =
+            format!(r#""bytes","name":"{}","parameters":{{"scale":"2"}}"#, logical::DECIMAL);
+        for (kind, number, expected) in [
+            (r#""int32""#, "3000000000", None),
+            (r#""int32""#, "19.99", None),
+            (r#""int32""#, "19.0", Some("19")),
+            (r#""int8""#, "-128", Some("-128")),
+            (r#""int64""#, "9007199254740993.0", Some("9007199254740993")),
+            (r#""int64""#, "9223372036854775808", None),
+            (r#""float""#, "1e39", None),
+            (r#""double""#, "1e999", None),
+            (decimal.as_str(), "12345678901234567890.10", Some("12345678901234567890.10")),
+        ] {
+            let result = read(&[], &format!(r#"{{"type":{kind}}}"#), number);
+            assert_eq!(result.as_deref().ok(), expected, "{kind} {number}");
+            assert!(!result.is_err_and(|trace| trace.contains(number)));
+        }
+        assert!(read(&[], "null", "12345678901234567891").is_err());
+        assert_eq!(read(&[], "null", "100000000000000000000").as_deref(), Ok("1.0E20"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ottla_java::decimal::Decimal as BigDecimal;
 
 use super::calendar::{self, DAY_MS};
 use super::decimal::Decimal;
@@ -61,7 +62,8 @@ fn append(out: &mut String, value: &Value, is_embedded: bool) {
                 out.push_str(if index > 0 { "," } else { "" });
                 append(out, &Value::String(field.name.clone()), true);
                 out.push(':');
-                let default = field.schema.default.as_ref().filter(|_| value.is_null());
+                let is_missing = value.is_null() && !field.schema.optional;
+                let default = field.schema.default.as_ref().filter(|_| is_missing);
                 append(out, default.unwrap_or(value), true);
             }
             out.push('}');
@@ -218,7 +220,7 @@ fn scalar(token: &str) -> Option<SchemaAndValue> {
     number(decimal)
 }
 
-/// Converts a number to the smallest type that can hold it.
+/// Converts a number to the smallest type that keeps its digits. Kafka rounds it to a float.
 fn number(decimal: Decimal) -> Option<SchemaAndValue> {
     let typed = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
     let is_whole = decimal.to_i64().is_some_and(|whole| {
@@ -235,11 +237,11 @@ fn number(decimal: Decimal) -> Option<SchemaAndValue> {
         };
     }
     let double = decimal.to_f64();
-    if decimal.scale != 0 && (double as f32).is_finite() {
-        return typed(SchemaType::Float32, Value::Float32(double as f32));
-    }
-    if decimal.scale != 0 && double.is_finite() {
-        return typed(SchemaType::Float64, Value::Float64(double));
+    let exact = BigDecimal::new(decimal.unscaled, decimal.scale);
+    for float in [Value::Float32(double as f32), Value::Float64(double)] {
+        if decimal.scale != 0 && BigDecimal::parse(&float.to_string()).as_ref() == Some(&exact) {
+            return typed(float.kind()?, float);
+        }
     }
     let schema = Schema::logical(logical::DECIMAL, decimal.scale);
     Some(SchemaAndValue::new(schema, Value::Decimal(decimal)))
@@ -295,7 +297,8 @@ fn widen(value: Value, schema: Option<&Schema>) -> Value {
         Value::Int32(number) => i64::from(number),
         Value::Int64(number) => number,
         Value::Float32(number) if kind == SchemaType::Float64 => {
-            return Value::Float64(f64::from(number));
+            // The nearest double of 0.1 is not the double of its nearest float.
+            return Value::Float64(number.to_string().parse().unwrap_or(f64::from(number)));
         }
         other => return other,
     };
@@ -323,6 +326,7 @@ mod tests {
             ("5", Value::Int8(5)),
             ("70000", Value::Int32(70_000)),
             ("1.50", Value::Float32(1.5)),
+            ("1700000000.123", Value::Float64(1_700_000_000.123)),
             ("TRUE", Value::String("TRUE".to_owned())),
             ("true", Value::Boolean(true)),
             ("null", Value::Null),

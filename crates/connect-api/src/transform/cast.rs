@@ -115,7 +115,7 @@ impl Transform for Cast {
             }
             (Some(schema), [(None, kind)]) => {
                 let value = to_type(Some(schema), value, *kind)?;
-                SchemaAndValue::new(cast_schema(schema, copy_basics(schema, *kind))?, value)
+                SchemaAndValue::new(cast_schema(schema, copy_basics(schema, *kind)), value)
             }
             (None, targets) => {
                 let mut entries = require_map(value, CASTING)?.clone();
@@ -145,10 +145,8 @@ impl Cast {
             let target = self.targets.iter().find(|(name, _)| name.as_deref() == Some(&field.name));
             match target {
                 Some((_, kind)) => {
-                    fields.push(Field::new(
-                        &field.name,
-                        cast_schema(&field.schema, Schema::new(*kind))?,
-                    ));
+                    let schema = cast_schema(&field.schema, Schema::new(*kind));
+                    fields.push(Field::new(&field.name, schema));
                     values.push(to_type(Some(&field.schema), &value, *kind)?);
                 }
                 None => {
@@ -162,10 +160,11 @@ impl Cast {
     }
 }
 
-/// Returns `to` with the default value and optionality of `from`.
-fn cast_schema(from: &Schema, to: Schema) -> Result<Schema, ConnectError> {
-    let default = from.default.as_ref().map(|default| to_type(Some(from), default, to.kind));
-    Ok(Schema { optional: from.optional, default: default.transpose()?, ..to })
+/// Returns `to` with the default value and optionality of `from`. A default that cannot be cast is
+/// omitted, so that only the records which have that value fail.
+fn cast_schema(from: &Schema, to: Schema) -> Schema {
+    let default = from.default.as_ref().and_then(|value| to_type(Some(from), value, to.kind).ok());
+    Schema { optional: from.optional, default, ..to }
 }
 
 fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Value, ConnectError> {
@@ -200,51 +199,93 @@ fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Val
         (Value::Date(ms), _) => Value::Int64(*ms),
         (other, _) => other.clone(),
     };
-    number(&plain, to).ok_or_else(|| match &plain {
-        Value::String(text) => {
-            ConnectError::data(format!("Value ({text}) was out of range for requested data type"))
-        }
-        other => ConnectError::data(format!(
-            "Unexpected type in Cast transformation: {}",
-            other.java_class()
-        )),
+    if matches!(plain, Value::Bytes(_)) {
+        let class = plain.java_class();
+        return Err(ConnectError::data(format!("Unexpected type in Cast transformation: {class}")));
+    }
+    number(&plain, to).ok_or_else(|| {
+        ConnectError::data(format!("Value was out of range for requested data type {}", to.name()))
+            .with_sensitive_message(format!(
+                "Value ({plain}) was out of range for requested data type"
+            ))
     })
 }
 
-/// Casts to a number or boolean. Returns `None` if the value cannot be converted.
+/// Casts to a number or boolean. Returns `None` if the value cannot be converted, which unlike in
+/// Kafka includes an overflow. A cast to an integer discards the fraction.
 fn number(value: &Value, to: SchemaType) -> Option<Value> {
-    if let Value::String(text) = value {
-        return Some(match to {
-            SchemaType::Int8 => Value::Int8(text.parse().ok()?),
-            SchemaType::Int16 => Value::Int16(text.parse().ok()?),
-            SchemaType::Int32 => Value::Int32(text.parse().ok()?),
-            SchemaType::Int64 => Value::Int64(text.parse().ok()?),
-            SchemaType::Float32 => Value::Float32(text.trim().parse().ok()?),
-            SchemaType::Float64 => Value::Float64(text.trim().parse().ok()?),
-            _ => Value::Boolean(text.eq_ignore_ascii_case("true")),
-        });
-    }
     let (whole, double) = match value {
-        Value::Int8(number) => (i64::from(*number), f64::from(*number)),
-        Value::Int16(number) => (i64::from(*number), f64::from(*number)),
-        Value::Int32(number) => (i64::from(*number), f64::from(*number)),
-        Value::Int64(number) => (*number, *number as f64),
-        Value::Boolean(flag) => (i64::from(*flag), f64::from(u8::from(*flag))),
-        Value::Decimal(decimal) => (decimal.to_i64()?, decimal.to_f64()),
-        Value::Float32(number) => (*number as i64, f64::from(*number)),
-        Value::Float64(number) => (*number as i64, *number),
+        Value::String(text) if to == SchemaType::Boolean => return boolean(text),
+        Value::String(text) if to == SchemaType::Float32 => {
+            return float(text.trim().parse().ok()?, parse_double(text)?);
+        }
+        Value::String(text) => (text.parse().ok(), parse_double(text)?),
+        Value::Int8(number) => (Some(i64::from(*number)), f64::from(*number)),
+        Value::Int16(number) => (Some(i64::from(*number)), f64::from(*number)),
+        Value::Int32(number) => (Some(i64::from(*number)), f64::from(*number)),
+        Value::Int64(number) => (Some(*number), *number as f64),
+        Value::Boolean(flag) => (Some(i64::from(*flag)), f64::from(u8::from(*flag))),
+        Value::Decimal(decimal) => (decimal.to_i64(), decimal.to_f64()),
+        Value::Float32(number) => (integer_part(f64::from(*number)), f64::from(*number)),
+        Value::Float64(number) => (integer_part(*number), *number),
         _ => return None,
     };
-    // Java narrows a floating-point number to int first, then drops the high bits.
-    let is_float = matches!(value, Value::Float32(_) | Value::Float64(_));
-    let narrow = if is_float { i64::from(double as i32) } else { whole };
-    Some(match to {
-        SchemaType::Int8 => Value::Int8(narrow as i8),
-        SchemaType::Int16 => Value::Int16(narrow as i16),
-        SchemaType::Int32 => Value::Int32(narrow as i32),
-        SchemaType::Int64 => Value::Int64(whole),
-        SchemaType::Float32 => Value::Float32(double as f32),
-        SchemaType::Float64 => Value::Float64(double),
-        _ => Value::Boolean(whole != 0),
-    })
+    match to {
+        SchemaType::Int8 => whole?.try_into().ok().map(Value::Int8),
+        SchemaType::Int16 => whole?.try_into().ok().map(Value::Int16),
+        SchemaType::Int32 => whole?.try_into().ok().map(Value::Int32),
+        SchemaType::Int64 => whole.map(Value::Int64),
+        SchemaType::Float32 => float(double as f32, double),
+        SchemaType::Float64 => Some(Value::Float64(double)),
+        _ => (!double.is_nan()).then_some(Value::Boolean(double != 0.0)),
+    }
+}
+
+fn integer_part(number: f64) -> Option<i64> {
+    (i64::MIN as f64..i64::MAX as f64).contains(&number).then_some(number as i64)
+}
+
+/// Parses a double, which may be infinite only if the text says so.
+fn parse_double(text: &str) -> Option<f64> {
+    let has_digits = text.bytes().any(|byte| byte.is_ascii_digit());
+    text.trim().parse().ok().filter(|number: &f64| number.is_finite() || !has_digits)
+}
+
+/// Returns `narrow`, unless it is an overflow of `double`.
+fn float(narrow: f32, double: f64) -> Option<Value> {
+    (narrow.is_finite() == double.is_finite()).then_some(Value::Float32(narrow))
+}
+
+fn boolean(text: &str) -> Option<Value> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "t" | "yes" | "y" | "on" | "1" => Some(Value::Boolean(true)),
+        "false" | "f" | "no" | "n" | "off" | "0" => Some(Value::Boolean(false)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cast_fails_instead_of_producing_another_value() {
+        let text = |text: &str| Value::String(text.to_owned());
+        for (value, to, expected) in [
+            (Value::Int64(3_000_000_000), SchemaType::Int32, None),
+            (Value::Float64(19.99), SchemaType::Int8, Some(Value::Int8(19))),
+            (Value::Float64(i64::MAX as f64), SchemaType::Int64, None),
+            (Value::Float64(f64::NAN), SchemaType::Int64, None),
+            (Value::Float64(1e39), SchemaType::Float32, None),
+            (Value::Float64(0.5), SchemaType::Boolean, Some(Value::Boolean(true))),
+            (text("1e999"), SchemaType::Float64, None),
+            (text("Yes"), SchemaType::Boolean, Some(Value::Boolean(true))),
+            (text("0"), SchemaType::Boolean, Some(Value::Boolean(false))),
+            (text("xyzzy"), SchemaType::Boolean, None),
+        ] {
+            let cast = to_type(None, &value, to);
+            assert_eq!(cast.clone().ok(), expected, "{value}");
+            assert!(!cast.is_err_and(|error| error.trace().contains(&value.to_string())));
+        }
+    }
 }

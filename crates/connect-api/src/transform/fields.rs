@@ -3,7 +3,7 @@
 use super::side::{
     Side, copy_basics, entry, field_value, put, require_map, require_struct, struct_value,
 };
-use super::{REPLACE_NULL, Transform, replace_null};
+use super::{REPLACE_NULL, Transform, change_rows, replace_null};
 use crate::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, checks, invalid,
 };
@@ -218,7 +218,14 @@ struct ReplaceField {
 }
 
 pub fn create_replace(side: Side, properties: &Properties) -> CreateResult {
-    let settings = replace_config().parse(properties)?;
+    let mut properties = properties.clone();
+    // Kafka 4 ignores the former names, and thereby publishes the fields that they hide.
+    for (former, name) in [("blacklist", "exclude"), ("whitelist", "include")] {
+        if let Some(fields) = properties.remove(former) {
+            properties.entry(name.to_owned()).or_insert(fields);
+        }
+    }
+    let settings = replace_config().parse(&properties)?;
     let renames = settings.list("renames").iter().filter_map(|item| item.split_once(':'));
     Ok(Box::new(ReplaceField {
         side,
@@ -244,7 +251,8 @@ impl ReplaceField {
 const REPLACEMENT: &str = "field replacement";
 
 impl Transform for ReplaceField {
-    fn apply(&self, record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
+    fn apply(&self, mut record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
+        change_rows::remove(self.side.of_mut(&mut record), &self.exclude)?;
         let SchemaAndValue { schema, value } = self.side.of(&record);
         if value.is_null() {
             return Ok(Some(record));
@@ -326,7 +334,7 @@ impl MaskField {
                 Value::Float64(_) => Value::Float64(0.0),
                 Value::Boolean(_) => Value::Boolean(false),
                 Value::String(_) => Value::String(String::new()),
-                Value::Decimal(_) => Value::Decimal(Decimal { unscaled: 0, scale: 0 }),
+                Value::Decimal(decimal) => Value::Decimal(Decimal { unscaled: 0, ..*decimal }),
                 Value::Date(_) => Value::Date(0),
                 Value::Array(_) => Value::Array(Vec::new()),
                 Value::Map(_) => Value::Map(Vec::new()),
@@ -364,7 +372,9 @@ fn replaced(value: &Value, text: &str) -> Result<Value, ConnectError> {
 const MASKING: &str = "mask fields";
 
 impl Transform for MaskField {
-    fn apply(&self, record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
+    fn apply(&self, mut record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
+        let event = &mut self.side.of_mut(&mut record).value;
+        change_rows::mask(event, &self.fields, |value| self.masked(value))?;
         let SchemaAndValue { schema, value } = self.side.of(&record);
         let changed = match schema {
             None => {

@@ -111,7 +111,7 @@ impl Flatten {
                     };
                     // Field defaults do not apply if the enclosing struct is null.
                     let value = match value {
-                        Some(Value::Null) => default,
+                        Some(Value::Null) if !field.schema.optional => default,
                         other => other,
                     };
                     flat.values.push(value.cloned().unwrap_or(Value::Null));

@@ -1,6 +1,7 @@
 //! Transforms and predicates, which run between a connector and its converters.
 
 mod cast;
+mod change_rows;
 mod debezium;
 mod extract;
 mod fields;
@@ -165,7 +166,7 @@ fn replace_null() -> ConfigKey {
     ConfigKey::new(
         REPLACE_NULL,
         ConfigType::Boolean,
-        "Whether to replace null with the field's default.",
+        "Whether to replace null in an optional field with the field's default.",
     )
-    .or("true")
+    .or("false")
 }

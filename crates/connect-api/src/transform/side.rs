@@ -84,10 +84,11 @@ pub fn entry(entries: &Entries, name: &str) -> Value {
     found.map_or(Value::Null, |(_, value)| value.clone())
 }
 
-/// Returns a field's value, substituting the default for null if `replace_null` is set.
+/// Returns a field's value, substituting the default for null if the field is required or
+/// `replace_null` is set.
 pub fn field_value(schema: &Schema, value: &Value, replace_null: bool) -> Value {
     match &schema.default {
-        Some(default) if value.is_null() && replace_null => default.clone(),
+        Some(default) if value.is_null() && (replace_null || !schema.optional) => default.clone(),
         _ => value.clone(),
     }
 }

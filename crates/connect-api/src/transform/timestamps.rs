@@ -127,8 +127,8 @@ impl TimestampConverter {
                 Value::String(calendar::format(ms, &self.format).map_err(ConnectError::data)?)
             }
             TimestampType::Unix => Value::Int64(match self.precision.as_str() {
-                "nanoseconds" => ms.saturating_mul(1_000_000),
-                "microseconds" => ms.saturating_mul(1000),
+                "nanoseconds" => scaled(ms, 1_000_000)?,
+                "microseconds" => scaled(ms, 1000)?,
                 "seconds" => ms / 1000,
                 _ => ms,
             }),
@@ -144,16 +144,20 @@ impl TimestampConverter {
                 let parsed =
                     calendar::parse(text, &self.format).filter(|_| !self.format.is_empty());
                 parsed.ok_or_else(|| {
-                    ConnectError::data(format!(
-                        "Could not parse timestamp: value ({text}) does not match pattern ({})",
-                        self.format
-                    ))
+                    let message = |value: &str| {
+                        let pattern = &self.format;
+                        format!(
+                            "Could not parse timestamp: {value} does not match pattern ({pattern})"
+                        )
+                    };
+                    ConnectError::data(message("value"))
+                        .with_sensitive_message(message(&format!("value ({text})")))
                 })
             }
             (TimestampType::Unix, Value::Int64(number)) => Ok(match self.precision.as_str() {
                 "nanoseconds" => number / 1_000_000,
                 "microseconds" => number / 1000,
-                "seconds" => number.saturating_mul(1000),
+                "seconds" => scaled(*number, 1000)?,
                 _ => *number,
             }),
             (
@@ -166,6 +170,12 @@ impl TimestampConverter {
             ))),
         }
     }
+}
+
+/// Converts a Unix time to a finer unit.
+fn scaled(time: i64, factor: i64) -> Result<i64, ConnectError> {
+    let overflow = || ConnectError::data("The timestamp is out of range for unix.precision");
+    time.checked_mul(factor).ok_or_else(overflow)
 }
 
 fn timestamp_type(schema: &Schema) -> Result<TimestampType, ConnectError> {

@@ -143,8 +143,13 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the configuration is invalid.
-    pub async fn put_file(&self, name: &str, submitted: SubmittedConfig) -> RestResult<PutResult> {
-        self.put_config(Origin::File, name, with_name(name, submitted)?, None, true).await
+    pub async fn put_file(
+        &self,
+        name: &str,
+        submitted: SubmittedConfig,
+        target: Option<TargetState>,
+    ) -> RestResult<PutResult> {
+        self.put_config(Origin::File, name, with_name(name, submitted)?, target, true).await
     }
 
     async fn put_config(
@@ -176,6 +181,8 @@ impl Herder {
         let changed_settings =
             changed_settings(configs.connector(name).unwrap_or(&Properties::new()), &config);
         let tasks_before = configs.tasks(name).len();
+        // A restarted worker of a group applies its files again, which must not undo a resume.
+        let target = target.filter(|_| is_new);
         let target_state = target.unwrap_or_else(|| configs.target(name));
         let mut changes: Vec<ConfigRecord> = Vec::new();
         changes.extend(target.map(|target| records::target(name, Some(target))));

@@ -60,16 +60,11 @@ pub fn new_connector(body: &Bytes) -> RestResult<NewConnector> {
                 new.config = members.into_iter().map(setting).collect::<RestResult<_>>()?;
             }
             ("initial_state", Json::String(state)) => {
-                new.target = Some(match state.to_uppercase().as_str() {
-                    "RUNNING" => TargetState::Started,
-                    "PAUSED" => TargetState::Paused,
-                    "STOPPED" => TargetState::Stopped,
-                    _ => {
-                        return Err(RestError::internal(format!(
-                            "Cannot construct instance of `InitialState`: {state}"
-                        )));
-                    }
-                });
+                new.target = Some(TargetState::from_initial_state(&state).ok_or_else(|| {
+                    RestError::internal(format!(
+                        "Cannot construct instance of `InitialState`: {state}"
+                    ))
+                })?);
             }
             ("name" | "config" | "initial_state", Json::Null) => {}
             ("name" | "config" | "initial_state", _) => {

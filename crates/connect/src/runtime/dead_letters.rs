@@ -87,6 +87,7 @@ impl DeadLetterQueue {
     ) -> ProducerRecord {
         let mut headers = record.headers.clone();
         if self.has_context {
+            let error = failure.error.clone().revealed();
             let context = [
                 ("topic", record.topic.to_string()),
                 ("partition", record.partition.to_string()),
@@ -95,9 +96,9 @@ impl DeadLetterQueue {
                 ("task.id", self.task.task.to_string()),
                 ("stage", failure.stage.name().to_owned()),
                 ("class.name", failure.class.to_owned()),
-                ("exception.class.name", failure.error.class.to_string()),
-                ("exception.message", failure.error.message.clone()),
-                ("exception.stacktrace", failure.error.trace()),
+                ("exception.class.name", error.class.to_string()),
+                ("exception.message", error.message.clone()),
+                ("exception.stacktrace", error.trace()),
             ];
             let topic_id = topic_id.map(|id| ("topic.id", id.to_string()));
             headers.extend(context.into_iter().chain(topic_id).map(|(name, value)| RecordHeader {

@@ -90,7 +90,7 @@ pub fn report_retry(error: &ConnectError) {
 /// Formats an error and its causes on one line, without the exception classes.
 pub fn with_causes(error: &ConnectError) -> String {
     let mut text = error.message.clone();
-    for cause in std::iter::successors(error.cause.as_deref(), |error| error.cause.as_deref()) {
+    for cause in error.causes() {
         if !text.contains(&cause.message) {
             text.extend([": ", cause.message.as_str()]);
         }
@@ -161,8 +161,14 @@ impl ErrorPolicy {
             "Error encountered in task {task}. Executing stage '{}' with class '{}'{record}.\n{}",
             failure.stage.name(),
             failure.class,
-            failure.error.trace()
+            self.disclose(failure.error.clone()).trace()
         );
+    }
+
+    /// Returns an error as statuses and logs may show it: with a record's values only if
+    /// `errors.log.include.messages` is set.
+    pub fn disclose(&self, error: ConnectError) -> ConnectError {
+        if self.logs_records { error.revealed() } else { error }
     }
 
     /// Describes a skipped record without its error, which may quote the record's contents.

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::errors::ErrorPolicy;
 pub use self::errors::with_causes;
 pub use self::plan::{TaskSpec, plan};
 use self::reporter::Reporter;
@@ -275,12 +276,14 @@ async fn run(
             warn("unread settings", format!("connector settings that have no effect: {keys}"));
         }
     }
-    match plugin {
+    let policy = ErrorPolicy::new(&spec.config);
+    let result = match plugin {
         ConnectorPlugin::Source(source) => {
             source::run(context, id, source, spec, &reporter, target_receiver).await
         }
         ConnectorPlugin::Sink(sink) => {
             sink::run(context, id, sink, spec, &reporter, target_receiver).await
         }
-    }
+    };
+    result.map_err(|error| policy.disclose(error))
 }

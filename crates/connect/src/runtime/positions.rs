@@ -41,9 +41,12 @@ pub fn with_stage(mut error: ConnectError, stage: &str, class: &str) -> ConnectE
 }
 
 fn append_to_last_cause(error: &mut ConnectError, text: &str) {
-    match &mut error.cause {
-        Some(cause) => append_to_last_cause(cause, text),
-        None => error.message.push_str(text),
+    // This holds for the last cause, and for its sensitive message.
+    if error.causes().next().is_none() {
+        error.message.push_str(text);
+    }
+    if let Some(cause) = &mut error.cause {
+        append_to_last_cause(cause, text);
     }
 }
 
@@ -53,10 +56,13 @@ mod tests {
 
     #[test]
     fn positions_are_appended_to_the_trace() {
-        let error = ConnectError::connect("outer").caused_by(ConnectError::data("inner"));
+        let inner = ConnectError::data("inner").with_sensitive_message("inner 7");
+        let error = ConnectError::connect("outer").caused_by(inner);
         let records = [("a", 1, 5), ("b", 0, 7), ("a", 1, 9)];
         let positions =
             "\tat topic a, partition 1, offsets 5 to 9\n\tat topic b, partition 0, offset 7\n";
         assert_eq!(with_positions(error.clone(), records).trace(), error.trace() + positions);
+        let revealed = with_positions(error.clone(), records).revealed();
+        assert_eq!(revealed.trace(), error.revealed().trace() + positions);
     }
 }

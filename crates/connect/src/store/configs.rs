@@ -22,6 +22,18 @@ pub enum TargetState {
     Stopped,
 }
 
+impl TargetState {
+    /// Parses the `initial_state` of a new connector, ignoring case.
+    pub fn from_initial_state(name: &str) -> Option<Self> {
+        match name.to_uppercase().as_str() {
+            "RUNNING" => Some(Self::Started),
+            "PAUSED" => Some(Self::Paused),
+            "STOPPED" => Some(Self::Stopped),
+            _ => None,
+        }
+    }
+}
+
 /// A request to restart a connector and its tasks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestartRequest {

@@ -28,9 +28,12 @@ const WITHOUT_TASKS: &str = "/connectors/n1";
 /// Unordered lists: connector names, offsets and topics.
 const UNORDERED: [&str; 3] = ["", "offsets", "topics"];
 
-/// The consumer settings whose defaults differ from the Java client's.
-const OWN_DEFAULTS: [&str; 2] =
-    ["consumer.override.auto.offset.reset", "consumer.override.isolation.level"];
+/// The endings of the settings whose defaults differ from Kafka's.
+const OWN_DEFAULTS: [&str; 3] = [
+    "consumer.override.auto.offset.reset",
+    "consumer.override.isolation.level",
+    "replace.null.with.default",
+];
 
 /// Removes the parts of a JSON member that vary between runs or that only Ottla has. `name` is
 /// empty for the top-level value.
@@ -39,11 +42,16 @@ fn comparable(name: &str, json: Json) -> Json {
         Json::Integer(_) if name == "last_modified" => "a time".into(),
         Json::Object(members) => {
             let has_own_default = members.iter().any(|(name, value)| {
-                name == "name" && value.as_str().is_some_and(|name| OWN_DEFAULTS.contains(&name))
+                let is_own = |name: &str| OWN_DEFAULTS.iter().any(|own| name.ends_with(own));
+                name == "name" && value.as_str().is_some_and(is_own)
             });
             let mut members: Vec<(String, Json)> = members
                 .into_iter()
-                .filter(|(name, _)| !(has_own_default && name == "default_value"))
+                .filter(|(name, value)| {
+                    // A validation reports the default as the value of a setting that is not set.
+                    let is_flag = matches!(value.as_str(), Some("true" | "false"));
+                    !(has_own_default && (name == "default_value" || name == "value" && is_flag))
+                })
                 .filter(|(name, _)| {
                     !matches!(
                         name.as_str(),

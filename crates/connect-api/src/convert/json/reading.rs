@@ -6,7 +6,7 @@ use std::cell::Cell;
 
 use ottla_java::json::count_values;
 
-use crate::data::Value;
+use crate::data::{Schema, Value};
 use crate::error::ConnectError;
 
 const BASE_BYTES: usize = 64 << 20;
@@ -16,19 +16,39 @@ const BYTES_MAX: usize = 256 << 20;
 /// Bytes charged for each value, in addition to its string or binary content.
 pub const VALUE_BYTES: usize = 32;
 
+/// The values that are replaced with their schema's default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defaults {
+    /// `replace.null.with.default=true`: every null and every absent field.
+    Always,
+    /// Absent fields, and nulls that their schema does not allow.
+    UnlessNullable,
+    /// `replace.null.with.default=false`
+    Never,
+}
+
+impl Defaults {
+    /// Returns the default that replaces an explicit null, if any.
+    pub fn for_null(self, schema: &Schema) -> Option<&Value> {
+        let applies = self == Self::Always || self == Self::UnlessNullable && !schema.optional;
+        schema.default.as_ref().filter(|default| applies && !default.is_null())
+    }
+}
+
 pub struct Reading {
-    /// Whether null is replaced with the schema's default.
-    pub replace_null: bool,
+    pub defaults: Defaults,
+    /// Whether an exact type was read from a double, which may have lost digits in parsing.
+    pub needs_digits: Cell<bool>,
     limit: usize,
     spent: Cell<usize>,
 }
 
 impl Reading {
     /// Starts reading an input of `length` bytes, if the length is known.
-    pub fn new(replace_null: bool, length: Option<usize>) -> Self {
+    pub fn new(defaults: Defaults, length: Option<usize>) -> Self {
         let scaled = length.unwrap_or(usize::MAX).saturating_mul(BYTES_PER_INPUT_BYTE);
         let limit = scaled.saturating_add(BASE_BYTES).min(BYTES_MAX);
-        Self { replace_null, limit, spent: Cell::new(0) }
+        Self { defaults, needs_digits: Cell::new(false), limit, spent: Cell::new(0) }
     }
 
     pub fn spend(&self, bytes: usize) -> Result<(), ConnectError> {
@@ -48,7 +68,7 @@ impl Reading {
 /// # Errors
 /// Fails if the text has too many values.
 pub fn check_json_size(text: &[u8]) -> Result<(), ConnectError> {
-    let parsing = Reading::new(false, Some(text.len()));
+    let parsing = Reading::new(Defaults::Never, Some(text.len()));
     // A value takes at least two bytes with its separator, so short inputs cannot exceed the limit.
     if text.len().saturating_mul(VALUE_BYTES / 2 + 1) <= parsing.limit {
         return Ok(());

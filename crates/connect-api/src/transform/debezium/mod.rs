@@ -19,7 +19,11 @@ use crate::record::ConnectRecord;
 /// Returns the record's change event, or `None` for heartbeats, schema changes and plain rows.
 fn event(record: &ConnectRecord) -> Option<&Struct> {
     let Value::Struct(event) = &record.value.value else { return None };
-    event.schema.name.as_deref().is_some_and(|name| name.ends_with(".Envelope")).then_some(event)
+    let name = event.schema.name.as_deref()?;
+    // The Protobuf converter omits the package from the name by default.
+    let is_unqualified =
+        name == "Envelope" && ["after", "op"].iter().all(|field| event.get(field).is_some());
+    (name.ends_with(".Envelope") || is_unqualified).then_some(event)
 }
 
 /// Returns the event's one-letter operation code.
@@ -141,6 +145,38 @@ mod tests {
         let value = Value::Struct(Struct { schema: Arc::clone(&key), values });
         record.key = SchemaAndValue { schema: Some(key), value };
         record
+    }
+
+    #[test]
+    fn columns_are_masked_and_excluded_inside_events() {
+        let json = crate::convert::JsonConverter::without_schemas(false);
+        let event = record("u", Some(["1", "xyzzy"]), Some(["1", "xyzzy"]));
+        let plain = json.to_json(event.value.schema.as_deref(), &event.value.value).unwrap();
+        let schemaless = ConnectRecord::new("t", json.read(&plain).unwrap());
+        for (class, setting, expected) in [
+            ("MaskField$Value", "fields", r#"{"id":"1","note":""}"#),
+            ("ReplaceField$Value", "exclude", r#"{"id":"1"}"#),
+            ("ReplaceField$Value", "blacklist", r#"{"id":"1"}"#),
+        ] {
+            let class = format!("org.apache.kafka.connect.transforms.{class}");
+            let qualified = create(&class, &[(setting, "after.note")]).unwrap();
+            assert!(!shown(&*qualified, event.clone()).unwrap().contains("xyzzy"));
+            let transform = create(&class, &[(setting, "note")]).unwrap();
+            for (document, fails) in [(r#"{"note":1}"#, true), (r#"{"a":"note"}"#, false)] {
+                let text = crate::json::Json::object([("after", document.into())]);
+                let record = ConnectRecord::new("t", json.read(&text).unwrap());
+                assert_eq!(transform.apply(record).is_err(), fails, "{document}");
+            }
+            for record in [&event, &schemaless, &record("c", None, Some(["1", "xyzzy"]))] {
+                let hidden = transform.apply(record.clone()).unwrap().unwrap().value;
+                let written = json.to_json(hidden.schema.as_deref(), &hidden.value).unwrap();
+                let after = crate::json::Json::parse(expected.as_bytes()).unwrap();
+                for (name, value) in after.members() {
+                    assert_eq!(written.get("after").unwrap().get(name), Some(value));
+                }
+                assert!(!written.to_string().contains("xyzzy"), "{written}");
+            }
+        }
     }
 
     /// Returns the transformed value as a string, or `None` if the record was dropped.

@@ -1,6 +1,6 @@
 //! ExtractNewRecordState, which replaces a change event with the row's state after the change.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{event, mode, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
@@ -35,7 +35,7 @@ pub fn config() -> ConfigDef {
             ConfigType::Boolean,
             "Whether to replace null with the column's default in the modes that add __deleted.",
         )
-        .or("true"),
+        .or("false"),
         unsupported_setting("drop.fields.header.name"),
         key(
             "delete.handling.mode",
@@ -62,6 +62,16 @@ enum Deletion {
     Tombstone,
     /// The old row, marked with `__deleted`.
     Row,
+}
+
+/// The handling of tombstones in the input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Tombstones {
+    Dropped,
+    Kept,
+    /// Dropped only if the preceding delete event has already become a tombstone. A sink may not
+    /// get that event, because compaction has removed it or the source has flattened it.
+    UnlessRepeated,
 }
 
 /// An event field to add to the row or the headers.
@@ -108,7 +118,9 @@ impl AddedField {
 
 struct NewState {
     deletion: Deletion,
-    keeps_tombstones: bool,
+    tombstones: Tombstones,
+    /// The topic and key of the last record, if it was a delete event.
+    last_deleted: Mutex<Option<(String, Value)>>,
     fields: Vec<AddedField>,
     headers: Vec<AddedField>,
     topic_field: Option<String>,
@@ -133,8 +145,16 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
         "rewrite" if drops_tombstones => "rewrite".to_owned(),
         "rewrite" => "rewrite-with-tombstone".to_owned(),
         "none" => "tombstone".to_owned(),
+        "drop" => "drop".to_owned(),
         _ if drops_tombstones => "drop".to_owned(),
         _ => "delete-to-tombstone".to_owned(),
+    };
+    let tombstones = match (is_superseded, mode.as_str()) {
+        (true, "rewrite-with-tombstone") => Tombstones::Kept,
+        (true, "tombstone" | "delete-to-tombstone") => Tombstones::UnlessRepeated,
+        (false, _) if !drops_tombstones && former_mode.is_empty() => Tombstones::UnlessRepeated,
+        (false, _) if !drops_tombstones => Tombstones::Kept,
+        _ => Tombstones::Dropped,
     };
     Ok(Box::new(NewState {
         deletion: match mode.as_str() {
@@ -143,7 +163,8 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
             "delete-to-tombstone" => Deletion::Tombstone,
             _ => Deletion::Row,
         },
-        keeps_tombstones: mode == "rewrite-with-tombstone",
+        tombstones,
+        last_deleted: Mutex::default(),
         fields: added("add.fields"),
         headers: added("add.headers"),
         topic_field: settings
@@ -155,6 +176,15 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
 }
 
 impl NewState {
+    /// Remembers a delete event, and returns whether the last record was one for the same key.
+    fn follows_deletion(&self, record: &ConnectRecord) -> bool {
+        let is_deletion = event(record).is_some_and(|event| operation(event) == "d");
+        let deleted = is_deletion.then(|| (record.topic.clone(), record.key.value.clone()));
+        let mut last = self.last_deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = std::mem::replace(&mut *last, deleted);
+        last.is_some_and(|(topic, key)| topic == record.topic && key == record.key.value)
+    }
+
     /// Returns the row with the added fields appended.
     fn extended(&self, row: &Struct, event: &Struct, is_deleted: bool) -> SchemaAndValue {
         let mut more: Vec<(String, Schema, Value)> = Vec::new();
@@ -190,8 +220,13 @@ impl NewState {
 
 impl Transform for NewState {
     fn apply(&self, mut record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
+        let keeps_tombstone = match self.tombstones {
+            Tombstones::Dropped => false,
+            Tombstones::Kept => true,
+            Tombstones::UnlessRepeated => !self.follows_deletion(&record),
+        };
         if record.value.value.is_null() {
-            if !self.keeps_tombstones {
+            if !keeps_tombstone {
                 return Ok(None);
             }
             // The event that the tombstone belongs to is gone: only its operation is known.
@@ -217,6 +252,10 @@ impl Transform for NewState {
                 }
                 Deletion::Row => self.extended(before, event, true),
             },
+            // The key identifies the row even if the event has no old values.
+            (None, None) if operation(event) == "d" && self.deletion != Deletion::Dropped => {
+                SchemaAndValue::NULL
+            }
             // A truncation has no row.
             _ => return Ok(None),
         };
@@ -304,6 +343,24 @@ mod tests {
             let pairs = [rewrite, ("replace.null.with.default", replaces)];
             let marked = shown(&*create(CLASS, &pairs).expect("valid"), changed.clone());
             assert_eq!(marked, Some(format!("Struct{{id=1,{note}__deleted=false}}")));
+        }
+    }
+
+    #[test]
+    fn a_tombstone_passes_unless_it_repeats_a_delete_or_is_excluded() {
+        let keeps = ("drop.tombstones", "false");
+        // The input is a lone tombstone, a delete event, and its tombstone.
+        for (pairs, expected) in [
+            (&[][..], [true, true, false]),
+            (&[keeps], [true, true, false]),
+            (&[keeps, ("delete.handling.mode", "drop")], [true, false, true]),
+            (&[keeps, ("delete.handling.mode", "none")], [true, true, true]),
+            (&[("delete.handling.mode", "none")], [false, true, false]),
+            (&[("drop.tombstones", "true")], [false, false, false]),
+        ] {
+            let transform = create(CLASS, pairs).expect("valid");
+            let input = [tombstone(), deletion(), tombstone()];
+            assert_eq!(input.map(|one| shown(&*transform, one).is_some()), expected, "{pairs:?}");
         }
     }
 

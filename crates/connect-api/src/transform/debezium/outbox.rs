@@ -168,8 +168,9 @@ fn time_ms(name: &str, schema: &Schema, value: &Value) -> Result<Option<i64>, Co
         Value::Null => Ok(None),
         Value::Int64(time) | Value::Date(time) => Ok(Some(time.div_euclid(unit))),
         other => Err(ConnectError::data(format!(
-            "column {name} must contain a numeric timestamp, found {other}: use the type \
-             timestamp without time zone"
+            "column {name} must contain a numeric timestamp, found {}: use the type \
+             timestamp without time zone",
+            other.java_class()
         ))),
     }
 }
@@ -249,7 +250,8 @@ impl Outbox {
                         Value::Int16(partition) => Some(partition.into()),
                         other => {
                             return Err(ConnectError::data(format!(
-                                "{name} is not a valid partition: {other}"
+                                "{name} is not a valid partition: {}",
+                                other.java_class()
                             )));
                         }
                     };

@@ -37,9 +37,8 @@ impl PayloadReader {
                 Err(_) => plain(SchemaType::Int64, Value::Int64(*number)),
             },
             Json::Double(number) => plain(SchemaType::Float64, Value::Float64(*number)),
-            Json::Number(digits) => {
-                plain(SchemaType::Float64, Value::Float64(digits.parse().unwrap_or(f64::NAN)))
-            }
+            // No numeric type keeps the digits of an integer beyond 64 bits.
+            Json::Number(digits) => plain(SchemaType::String, Value::String(digits.clone())),
             Json::String(text) => plain(SchemaType::String, Value::String(text.clone())),
             Json::Array(items) if items.is_empty() && !self.keeps_empty_arrays => None,
             Json::Array(items) => {

@@ -1,0 +1,59 @@
+//! Requests to delete rows that a database removed without logging them, as a truncation does.
+//!
+//! The source does not know the keys of these rows, but its topic does. Only the worker knows that
+//! topic's final name and format, so the source returns a request among its records. The worker
+//! reads the topic, and writes the records that an ordinary delete of each row would have produced.
+
+use crate::record::ConnectRecord;
+
+/// The rows that a [`Removal`] applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All rows of the table.
+    All,
+    /// No rows. The source is about to emit every row of the table again.
+    Mark,
+    /// The rows that have had no record since this task's last [`Mark`](Scope::Mark) for the table.
+    Unrefreshed,
+}
+
+/// A request to delete a table's rows. It takes effect after all earlier records, and its source
+/// offset is committed after its last delete. Repeating it after a crash is safe.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Removal {
+    /// The rows to delete.
+    pub scope: Scope,
+    /// A delete event of the table in Debezium's format. The worker fills in the fields of its key
+    /// and of its `before` struct for each row.
+    pub event: ConnectRecord,
+    /// Whether a tombstone follows each delete event.
+    pub has_tombstones: bool,
+}
+
+/// The kinds of request. A record carries the index of its kind in place of an offset, which an
+/// ordinary source record lacks and which no data can set.
+const KINDS: [(Scope, bool); 6] = [
+    (Scope::All, false),
+    (Scope::All, true),
+    (Scope::Mark, false),
+    (Scope::Mark, true),
+    (Scope::Unrefreshed, false),
+    (Scope::Unrefreshed, true),
+];
+
+impl Removal {
+    /// Returns the request that a source record carries, or `None` for an ordinary record.
+    pub fn from_record(record: &ConnectRecord) -> Option<Removal> {
+        let index = usize::try_from(record.offset?.abs_diff(i64::MIN)).ok()?;
+        let (scope, has_tombstones) = *KINDS.get(index)?;
+        let event = ConnectRecord { offset: None, ..record.clone() };
+        Some(Removal { scope, event, has_tombstones })
+    }
+
+    /// Returns the record that a source task returns in order to make the request.
+    pub fn into_record(self) -> ConnectRecord {
+        let index = KINDS.iter().position(|kind| *kind == (self.scope, self.has_tombstones));
+        let index = index.expect("every kind is listed");
+        ConnectRecord { offset: Some(i64::MIN + index as i64), ..self.event }
+    }
+}
