@@ -251,6 +251,20 @@ impl RegistryClient {
         self.post_schema(subject, schema, normalize, &path).await
     }
 
+    /// Like [`Self::register`], but Ottla's registry skips the compatibility check unless a user has
+    /// configured one that applies to the subject. Other registries check as usual.
+    pub async fn register_unless_restricted(
+        &self,
+        subject: &str,
+        schema: &Schema,
+        normalize: bool,
+    ) -> Result<i32, ClientError> {
+        let query = format!("normalize={normalize}&forceUnlessConfigured=true");
+        let path = format!("/subjects/{}/versions?{query}", escaped(subject));
+        let details = self.post_schema(subject, schema, normalize, &path).await?;
+        Ok(id_of(&details))
+    }
+
     /// Returns the details of a schema that is already registered under `subject`.
     pub async fn look_up(
         &self,

@@ -24,6 +24,10 @@ const WRITTEN: &str = include_str!("../tests/data/written.jsonl");
 /// Registry schemas and data, with the expected Connect schema and value.
 const READ: &str = include_str!("../tests/data/read.jsonl");
 
+/// The settings that are false by default only in Confluent's converters.
+const CONFLUENT_DEFAULTS: [&str; 3] =
+    ["ignore.default.for.nullables", "optional.for.nullables", "preserve.additional.properties"];
+
 struct Case {
     name: String,
     line: Json,
@@ -32,9 +36,13 @@ struct Case {
 }
 
 fn settings(line: &Json) -> Properties {
-    let Some(Json::Object(pairs)) = line.get("settings") else { return Properties::new() };
+    let pairs = line.get("settings").map(Json::members).unwrap_or_default();
     let text = |value: &Json| value.as_str().unwrap_or_default().to_owned();
-    pairs.iter().map(|(name, value)| (name.clone(), text(value))).collect()
+    let defaults = CONFLUENT_DEFAULTS.map(|name| (name.to_owned(), "false".to_owned()));
+    defaults
+        .into_iter()
+        .chain(pairs.iter().map(|(name, value)| (name.clone(), text(value))))
+        .collect()
 }
 
 fn cases() -> Vec<Case> {

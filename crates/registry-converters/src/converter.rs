@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -21,6 +20,7 @@ use ottla_serializers::{
 };
 use parking_lot::Mutex;
 
+use crate::evolution::{self, Registration};
 use crate::options;
 
 /// Maximum number of cached schemas. A full cache is cleared.
@@ -42,10 +42,17 @@ pub trait Format: Send + Sync + Sized + 'static {
     /// Converts a Connect schema to schema text. `None` means schemaless data.
     fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError>;
 
-    /// Returns the text that earlier releases generated for the same schema, if it may differ.
-    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
+    /// Returns the texts that earlier releases generated for the same schema, if they may differ.
+    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
         let _ = schema;
-        None
+        Vec::new()
+    }
+
+    /// Returns a variant of a struct's schema that can also read the records of the subject's
+    /// latest version. Returns `None` if the two schemas are unrelated.
+    fn evolved(&self, schema: &Schema, latest: &ParsedSchema) -> Option<Schema> {
+        let latest = self.to_connect_schema(latest, &[], None).ok()??;
+        Some(evolution::relaxed(schema, &latest))
     }
 
     /// Returns the path to a value's type in a schema that defines several types.
@@ -84,17 +91,24 @@ pub trait Format: Send + Sync + Sized + 'static {
         data: &[u8],
     ) -> Result<Value, ConnectError>;
 
-    /// Like [`read`](Self::read), but also returns whether the data has members that the value
-    /// lacks because the schema does not declare them.
-    fn read_declared(
+    /// Like [`read`](Self::read), but also returns the value's schema, which has more fields than
+    /// `schema` if the data has undeclared members.
+    fn read_with_schema(
         &self,
         writer: &ParsedSchema,
         path: &[usize],
         schema: Option<&Arc<Schema>>,
         data: &[u8],
-    ) -> Result<(Value, bool), ConnectError> {
-        Ok((self.read(writer, path, schema, data)?, false))
+    ) -> Result<SchemaAndValue, ConnectError> {
+        let value = self.read(writer, path, schema, data)?;
+        Ok(SchemaAndValue { schema: schema.cloned(), value })
     }
+}
+
+/// Converts the error of an encoder, which may quote the value.
+pub fn unfit_value(error: impl ToString) -> ConnectError {
+    ConnectError::data("a value does not match the registered schema")
+        .with_sensitive_message(error.to_string())
 }
 
 /// A cached schema for serialization.
@@ -102,6 +116,8 @@ struct Writer {
     topic: String,
     connect: Option<Arc<Schema>>,
     schema: WriterSchema,
+    /// The schema that values must be written with instead of their own.
+    evolved: Option<Arc<Schema>>,
     /// Time of the last registry lookup.
     looked_up_at: Mutex<Instant>,
 }
@@ -122,7 +138,6 @@ struct Reader {
     schema: ReaderSchema,
     version: Option<i32>,
     connect_schemas: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
-    has_reported_undeclared: AtomicBool,
 }
 
 /// The converter for a given format.
@@ -146,8 +161,7 @@ impl<F: Format> RegistryConverter<F> {
         let invalid =
             |error: ottla_serializers::ConfigError| ConnectError::config(error.to_string());
         options::check(properties)?;
-        let is_key = properties.get("converter.type").is_some_and(|kind| kind == "key");
-        let field = if is_key { Field::Key } else { Field::Value };
+        let field = if options::is_key(properties) { Field::Key } else { Field::Value };
         let client = RegistryClientConfig::from_properties(properties).map_err(invalid)?;
         Ok(Self {
             format: F::new(properties),
@@ -175,19 +189,13 @@ impl<F: Format> RegistryConverter<F> {
     ) -> Result<(), ConnectError> {
         let failed = |error: Error| self.failed("serialize", topic, &error);
         let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(schema)?);
-        let mut resolved = self.writing.find(&self.registry, topic, &described).await;
-        // The subject may hold the schema that an earlier release registered, and reject any other.
-        if resolved.as_ref().is_err_and(|error| !error.is_outage())
-            && let Some(legacy) = self.format.to_legacy_schema_text(schema)
-            && legacy != described.schema
-        {
-            let legacy = RegistrySchema::new(F::TYPE, legacy);
-            match self.writing.find(&self.registry, topic, &legacy).await {
-                // Keep the first error, which refers to the current schema.
-                Err(error) if !error.is_outage() => {}
-                found => resolved = found,
-            }
-        }
+        let registration = Registration {
+            format: &self.format,
+            settings: &self.writing,
+            registry: &self.registry,
+            topic,
+        };
+        let resolved = registration.resolve(schema.map(Arc::as_ref), &described).await;
         let subject = format!("the schema for {}", self.describe(topic));
         if let (Err(error), Some(known)) = (&resolved, self.writer(topic, schema))
             && error.is_outage()
@@ -200,11 +208,13 @@ impl<F: Format> RegistryConverter<F> {
             return Ok(());
         }
         warnings::resolve(&subject);
+        let (registered, evolved) = resolved.map_err(failed)?;
+        // Only Avro's encoding depends on whether a field is optional.
+        let evolved = evolved.filter(|_| F::TYPE == SchemaType::Avro);
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();
-        let writer =
-            Writer { topic, connect, schema: resolved.map_err(failed)?, looked_up_at: found };
+        let writer = Writer { topic, connect, schema: registered, evolved, looked_up_at: found };
         let mut writers = self.writers.lock();
         writers.retain(|one| !one.is_for(&writer.topic, schema));
         if writers.len() == SCHEMAS_MAX {
@@ -227,12 +237,7 @@ impl<F: Format> RegistryConverter<F> {
         };
         let schema = self.reading.find(&self.registry, topic, id).await.map_err(failed)?;
         let version = schema.version(&self.registry).await.map_err(failed)?;
-        let reader = Reader {
-            schema,
-            version,
-            connect_schemas: Mutex::default(),
-            has_reported_undeclared: AtomicBool::new(false),
-        };
+        let reader = Reader { schema, version, connect_schemas: Mutex::default() };
         let mut readers = self.readers.lock();
         if readers.values().map(HashMap::len).sum::<usize>() >= SCHEMAS_MAX {
             readers.clear();
@@ -353,7 +358,10 @@ impl<F: Format> Converter for RegistryConverter<F> {
             .writing
             .frame(&writer.schema, path.as_deref(), &mut out)
             .map_err(|error| self.failed("serialize", topic, &error))?;
-        self.format.write(writer.schema.parsed(), value, &mut out)?;
+        let evolved = writer.evolved.as_ref().map(|schema| {
+            SchemaAndValue::new(Arc::clone(schema), evolution::with_schema(&value.value, schema))
+        });
+        self.format.write(writer.schema.parsed(), evolved.as_ref().unwrap_or(value), &mut out)?;
         self.set_header(headers, id);
         Ok(Some(out.into()))
     }
@@ -408,17 +416,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
                 schema
             }
         };
-        let (value, has_undeclared) =
-            self.format.read_declared(parsed, &path, schema.as_ref(), data)?;
-        if has_undeclared && !reader.has_reported_undeclared.swap(true, Ordering::Relaxed) {
-            let message = format!(
-                "{} have members that their schema does not declare, which are left out; hint: add \
-                 the members to the schema",
-                self.describe(topic)
-            );
-            warnings::warn(&message, &message);
-        }
-        Ok(SchemaAndValue { schema, value })
+        self.format.read_with_schema(parsed, &path, schema.as_ref(), data)
     }
 }
 

@@ -5,6 +5,7 @@
 //! - `converter`: shared code for registry access, framing and schema caching
 //! - `avro`, `json_schema`, `protobuf`: the mapping for each format
 //! - `avro_encoder`: the Avro mapping without a registry, for files
+//! - `evolution`: registration of a source's schema after a migration
 //! - `struct_cache`: a cache for types that occur repeatedly in a schema
 //! - `options`: settings that affect the mapping
 
@@ -13,6 +14,7 @@ mod avro_encoder;
 #[cfg(test)]
 mod cases;
 mod converter;
+mod evolution;
 mod json_schema;
 #[cfg(test)]
 mod leaves;

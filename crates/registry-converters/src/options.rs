@@ -5,13 +5,12 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Pr
 use ottla_serializers::settings::LEGACY_AVRO_BYTES;
 
 /// Settings for which only one value is supported, with that value.
-const FIXED: [(&str, &str); 13] = [
+const FIXED: [(&str, &str); 12] = [
     ("generalized.sum.type.support", "false"),
     ("scrub.invalid.names", "false"),
     ("allow.optional.map.keys", "false"),
     ("flatten.singleton.unions", "true"),
     ("discard.type.doc.default", "false"),
-    ("preserve.additional.properties", "false"),
     ("int.for.enums", "false"),
     ("optional.for.proto2", "true"),
     ("wrapper.for.raw.primitives", "true"),
@@ -39,13 +38,13 @@ fn common() -> Vec<ConfigKey> {
         ConfigKey::new(
             "ignore.default.for.nullables",
             ConfigType::Boolean,
-            "Keep null in fields that have a default.",
+            "Keep null in optional fields that have a default.",
         )
-        .or("false"),
+        .or("true"),
         flag(
             "replace.null.with.default",
-            "true",
-            "If false, has the same effect as ignore.default.for.nullables=true.",
+            "false",
+            "If true, has the same effect as ignore.default.for.nullables=false.",
         ),
         ConfigKey::new(
             "use.latest.version",
@@ -88,6 +87,11 @@ pub fn json_schema() -> ConfigDef {
             "Allow properties that the schema does not declare.",
         ),
         flag(
+            "preserve.additional.properties",
+            "true",
+            "Read properties that the schema does not declare as optional fields with JSON text.",
+        ),
+        flag(
             "use.optional.for.nonrequired",
             "false",
             "Treat properties that are not required as optional.",
@@ -108,7 +112,11 @@ pub fn json_schema() -> ConfigDef {
 pub fn protobuf() -> ConfigDef {
     let own = [
         flag("enhanced.protobuf.schema.support", "false", "Preserve package names."),
-        flag("optional.for.nullables", "false", "Mark optional fields with the keyword optional."),
+        flag(
+            "optional.for.nullables",
+            "true",
+            "Mark optional fields with the keyword optional, so that null stays null. Defaults to false for keys and with wrapper.for.nullables.",
+        ),
         flag(
             "wrapper.for.nullables",
             "false",
@@ -132,10 +140,22 @@ pub fn check(properties: &Properties) -> Result<(), ConnectError> {
     Ok(())
 }
 
-/// Returns true if null is preserved in fields that have a default.
+/// Returns true if null is preserved in optional fields that have a default.
 pub fn keeps_nulls(properties: &Properties) -> bool {
+    ignores_defaults(properties)
+        || is_set(properties, "ignore.default.for.nullables", true)
+            && !is_set(properties, "replace.null.with.default", false)
+}
+
+/// Returns true if a setting explicitly disables defaults, which then applies to absent fields too.
+pub fn ignores_defaults(properties: &Properties) -> bool {
     is_set(properties, "ignore.default.for.nullables", false)
         || !is_set(properties, "replace.null.with.default", true)
+}
+
+/// Returns true if the converter handles keys.
+pub fn is_key(properties: &Properties) -> bool {
+    properties.get("converter.type").is_some_and(|kind| kind == "key")
 }
 
 /// Reads a boolean setting, or returns `default` if it is not set.

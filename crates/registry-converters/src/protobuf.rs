@@ -1,6 +1,7 @@
 //! The Protobuf mapping, compatible with Confluent's `ProtobufData`.
 
 mod from_connect;
+mod numbering;
 mod read;
 mod to_connect;
 mod write;
@@ -22,7 +23,7 @@ use self::from_connect::SchemaStyle;
 use self::read::{read_message, read_value};
 use self::write::{message_of, set_field};
 use crate::converter::Format;
-use crate::options::{is_set, keeps_nulls};
+use crate::options::{is_key, is_set, keeps_nulls};
 
 const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const UNION: &str = "io.confluent.connect.protobuf.Union";
@@ -31,6 +32,8 @@ const TAG: &str = "io.confluent.connect.protobuf.Tag";
 const KIND: &str = "io.confluent.connect.protobuf.Type";
 /// Parameter that marks a union branch whose value is in a wrapper message.
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
+/// Parameter that holds a field number which a message no longer uses.
+const RESERVED: &str = "ottla.connect.protobuf.reserved";
 const PRECISION: &str = "connect.decimal.precision";
 const NANOS_PER_MS: i32 = 1_000_000;
 
@@ -47,10 +50,22 @@ const WRAPPERS: [(&str, &str, Type); 9] = [
     ("BytesValue", "bytes", Type::Bytes),
 ];
 
+/// The use of the keyword `optional`, without which null is read as zero or an empty string.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Presence {
+    /// Generated schemas omit the keyword.
+    Unmarked,
+    /// Generated schemas have the keyword. All fields of a schema that is read are optional.
+    Written,
+    /// `optional.for.nullables=true`: the keyword also decides which fields are optional on reading.
+    Declared,
+}
+
 /// The mapping and its settings.
+#[derive(Clone, Copy)]
 pub struct Protobuf {
     is_enhanced: bool,
-    marks_optional: bool,
+    presence: Presence,
     /// Whether to use wrapper messages for nullable values.
     wraps_optional: bool,
     keeps_nulls: bool,
@@ -109,10 +124,20 @@ impl Format for Protobuf {
     const TYPE: SchemaType = SchemaType::Protobuf;
 
     fn new(properties: &Properties) -> Self {
+        const OPTIONAL: &str = "optional.for.nullables";
+        let wraps_optional = is_set(properties, "wrapper.for.nullables", false);
+        // A key contains its schema's ID, so another schema would move keys to other partitions.
+        let presence = if is_set(properties, OPTIONAL, false) {
+            Presence::Declared
+        } else if properties.contains_key(OPTIONAL) || wraps_optional || is_key(properties) {
+            Presence::Unmarked
+        } else {
+            Presence::Written
+        };
         Self {
             is_enhanced: is_set(properties, "enhanced.protobuf.schema.support", false),
-            marks_optional: is_set(properties, "optional.for.nullables", false),
-            wraps_optional: is_set(properties, "wrapper.for.nullables", false),
+            presence,
+            wraps_optional,
             keeps_nulls: keeps_nulls(properties),
         }
     }
@@ -123,8 +148,19 @@ impl Format for Protobuf {
         self.canonical(schema, SchemaStyle::Confluent)
     }
 
-    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
-        self.canonical(schema?, SchemaStyle::Legacy).ok()
+    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
+        let presence =
+            if self.presence == Presence::Written { Presence::Unmarked } else { self.presence };
+        let styles = [SchemaStyle::Confluent, SchemaStyle::Legacy].into_iter();
+        styles
+            .filter_map(|style| Self { presence, ..*self }.canonical(schema, style).ok())
+            .collect()
+    }
+
+    fn evolved(&self, schema: &Schema, latest: &ParsedSchema) -> Option<Schema> {
+        let latest = protobuf::message_at(schema_of(latest).ok()?, &[0]).ok()?;
+        let name = schema.name.as_deref().and_then(|name| name.rsplit('.').next());
+        name.is_none_or(|name| name == latest.name()).then(|| numbering::numbered(schema, &latest))
     }
 
     fn path(&self, value: &SchemaAndValue) -> Option<Vec<usize>> {
@@ -243,13 +279,31 @@ mod tests {
         ];
         let input = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let format = Protobuf::new(&Properties::new());
-        let legacy = format.to_legacy_schema_text(Some(&schema)).expect("a schema");
+        let legacy = format.to_legacy_schema_texts(&schema).pop().expect("a schema");
         assert!(legacy.contains("map<string, int32> counts = 9;"), "{legacy}");
         let (text, read) =
             round_trip(&SchemaAndValue { schema: Some(schema), value: input.clone() });
         // The schemas gain field numbers, so compare the string forms, which show only values.
         assert_eq!(read.to_string(), input.to_string(), "{text}");
         assert!(text.contains("package com.acme;") && text.contains("message Order"), "{text}");
+    }
+
+    #[test]
+    fn null_differs_from_zero() {
+        let number = || Arc::new(Schema::optional(Type::Int32));
+        let schema = Arc::new(Schema::structure(vec![
+            Field::new(
+                "null",
+                Schema { default: Some(Value::Int32(7)), ..Schema::optional(Type::Int32) },
+            ),
+            Field::new("zero", number()),
+            Field::new("map", Schema::map(Schema::new(Type::String).into(), number())),
+        ]));
+        let map = Value::Map(vec![(Value::String("a".to_owned()), Value::Null)]);
+        let values = vec![Value::Null, Value::Int32(0), map];
+        let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+        let (text, read) = round_trip(&SchemaAndValue::new(schema, value));
+        assert_eq!(read.to_string(), "Struct{zero=0,map={a=null}}", "{text}");
     }
 
     #[test]

@@ -32,8 +32,8 @@ pub struct RegistryConfig {
     pub replication_factor: Option<i16>,
     /// `kafkastore.init.timeout.ms`: timeout for creating and reading the topic.
     pub start_timeout: Duration,
-    /// `schema.compatibility.level`: the default compatibility level.
-    pub compatibility_level: Level,
+    /// `schema.compatibility.level`: the default compatibility level, if it is set.
+    pub compatibility_level: Option<Level>,
     /// `mode.mutability`: whether modes can be changed.
     pub modes_are_mutable: bool,
     /// `schema.registry.group.id`: the election group and the registry's cluster ID. Together with
@@ -107,6 +107,10 @@ impl RegistryConfig {
             } else {
                 settings.flag("leader.eligibility")
             },
+            compatibility_level: ["avro.compatibility.level", "schema.compatibility.level"]
+                .into_iter()
+                .filter(|key| values.contains_key(*key))
+                .find_map(|key| Level::named(settings.text(key)?)),
             replication_factor: settings.number(factor).filter(|_| values.contains_key(factor)),
             ..Self::from_values(&settings, client)
         };
@@ -116,7 +120,6 @@ impl RegistryConfig {
     /// Reads the settings that do not depend on the listeners.
     fn from_values(settings: &Values, client: ClientConfig) -> Self {
         let text = |key: &str| settings.text(key).filter(|text| !text.is_empty());
-        let level = text("avro.compatibility.level").or(text("schema.compatibility.level"));
         Self {
             client,
             listeners: vec![DEFAULT_LISTENER.to_owned()],
@@ -126,7 +129,7 @@ impl RegistryConfig {
             topic: settings.string("kafkastore.topic"),
             replication_factor: None,
             start_timeout: settings.millis("kafkastore.init.timeout.ms"),
-            compatibility_level: level.and_then(Level::named).unwrap_or(Level::Backward),
+            compatibility_level: None,
             modes_are_mutable: settings.flag("mode.mutability"),
             group_id: settings.string("schema.registry.group.id"),
             host_name: text("host.name").map(str::to_owned),
@@ -216,7 +219,7 @@ mod tests {
         .expect("valid");
         assert_eq!(config.listeners, ["0.0.0.0:8081"]);
         assert_eq!(config.client.bootstrap_servers, ["a:9092", "b:9092"]);
-        assert_eq!(config.compatibility_level, Level::Full);
+        assert_eq!(config.compatibility_level, Some(Level::Full));
         assert_eq!(
             (config.host_name.as_deref(), config.is_leader_eligible),
             (Some("registry-1"), false)
@@ -282,7 +285,10 @@ mod tests {
         let text = "avro.compatibility.level=full schema.compatibility.level=none \
                     master.eligibility=false leader.eligibility=true";
         let (config, warnings) = read(text).expect("valid");
-        assert_eq!((config.compatibility_level, config.is_leader_eligible), (Level::Full, false));
+        assert_eq!(
+            (config.compatibility_level, config.is_leader_eligible),
+            (Some(Level::Full), false)
+        );
         assert_eq!(warnings, [""; 0]);
     }
 }

@@ -185,7 +185,7 @@ impl Store {
 
 fn empty_registry(config: &RegistryConfig) -> Registry {
     Registry::new(Config {
-        compatibility_level: Some(config.compatibility_level),
+        compatibility_level: Some(config.compatibility_level.unwrap_or_default()),
         ..Config::default()
     })
 }

@@ -119,6 +119,20 @@ impl WriterSettings {
         WriterSchema::new(&details, chosen, &self.rules)
     }
 
+    /// Returns the subject that holds `schema` for a topic.
+    ///
+    /// # Errors
+    /// Fails if the registry is unreachable or no subject can be derived.
+    pub async fn subject(
+        &self,
+        registry: &RegistryClient,
+        topic: &str,
+        schema: &Schema,
+    ) -> Result<String, Error> {
+        let parsed = load(registry, schema).await?;
+        self.subjects.find(registry, topic, self.config.field, &parsed, &schema.schema).await
+    }
+
     /// Checks that the chosen writer schema is backward compatible with the data's own schema.
     fn check(&self, subject: &str, chosen: &ParsedSchema, own: &ParsedSchema) -> Result<(), Error> {
         if self.is_strict == Some(false) {

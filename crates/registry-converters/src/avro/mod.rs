@@ -16,7 +16,7 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 use ottla_serializers::avro::{Form, encode_payload};
 use ottla_serializers::settings::LEGACY_AVRO_BYTES;
 
-use crate::converter::Format;
+use crate::converter::{Format, unfit_value};
 use crate::options::{is_set, keeps_nulls};
 
 const NAMESPACE: &str = "io.confluent.connect.avro";
@@ -99,7 +99,7 @@ impl Format for Avro {
         };
         let written =
             encode_payload(avro_of(writer)?, &json, Form::Plain, self.top_level_bytes, out);
-        written.map_err(|error| ConnectError::data(error.to_string()))
+        written.map_err(unfit_value)
     }
 
     fn to_connect_schema(

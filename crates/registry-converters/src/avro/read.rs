@@ -146,8 +146,8 @@ fn scalar(value: AvroValue<'_, '_>) -> Checked<Value> {
 
 fn integer(schema: &Schema, number: i64) -> Option<Value> {
     Some(match schema.kind {
-        SchemaType::Int8 => Value::Int8(number as i8),
-        SchemaType::Int16 => Value::Int16(number as i16),
+        SchemaType::Int8 => Value::Int8(number.try_into().ok()?),
+        SchemaType::Int16 => Value::Int16(number.try_into().ok()?),
         SchemaType::Int32 if schema.is(logical::DATE) => Value::Date(number.checked_mul(DAY_MS)?),
         SchemaType::Int32 if schema.is(logical::TIME) => Value::Date(number),
         SchemaType::Int32 => Value::Int32(i32::try_from(number).ok()?),

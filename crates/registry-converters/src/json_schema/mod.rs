@@ -4,6 +4,7 @@
 mod from_connect;
 mod read;
 mod to_connect;
+mod undeclared;
 mod write;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use ottla_registry::model::{Kind as ModelKind, Model};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 use crate::converter::Format;
-use crate::options::{is_set, keeps_nulls};
+use crate::options::{ignores_defaults, is_set, keeps_nulls};
 
 /// Prefix of the parameters that map to JSON Schema keywords.
 const NAMESPACE: &str = "io.confluent.connect.json";
@@ -36,6 +37,8 @@ pub struct JsonSchema {
     writer: write::Writer,
     allows_additional_properties: bool,
     is_optional_unless_required: bool,
+    preserves_undeclared: bool,
+    ignores_defaults: bool,
 }
 
 const TYPES: [(Kind, &str, &str); 8] = [
@@ -62,6 +65,8 @@ impl Format for JsonSchema {
             writer: write::Writer { decimals_as_numbers, keeps_nulls, plain },
             allows_additional_properties: is_set(properties, "object.additional.properties", true),
             is_optional_unless_required: is_set(properties, "use.optional.for.nonrequired", false),
+            preserves_undeclared: is_set(properties, "preserve.additional.properties", true),
+            ignores_defaults: ignores_defaults(properties),
         }
     }
 
@@ -71,8 +76,8 @@ impl Format for JsonSchema {
         Ok(from_connect::schema(self, schema)?.to_string())
     }
 
-    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
-        Some(from_connect::legacy(self, schema?).ok()?.to_string())
+    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
+        from_connect::legacy(self, schema).iter().map(Json::to_string).collect()
     }
 
     fn write(
@@ -108,20 +113,20 @@ impl Format for JsonSchema {
         schema: Option<&Arc<Schema>>,
         data: &[u8],
     ) -> Result<Value, ConnectError> {
-        self.read_declared(writer, path, schema, data).map(|(value, _)| value)
+        self.read_with_schema(writer, path, schema, data).map(|read| read.value)
     }
 
-    fn read_declared(
+    fn read_with_schema(
         &self,
         writer: &ParsedSchema,
         _path: &[usize],
         schema: Option<&Arc<Schema>>,
         data: &[u8],
-    ) -> Result<(Value, bool), ConnectError> {
+    ) -> Result<SchemaAndValue, ConnectError> {
         let budget = Budget::for_json(data).map_err(read::too_large)?;
         let Some(schema) = schema else {
             let json = Json::parse(data).map_err(ConnectError::data)?;
-            return Ok((value_of_json(None, &json)?, false));
+            return Ok(SchemaAndValue { schema: None, value: value_of_json(None, &json)? });
         };
         // A double would round the digits of a decimal.
         let json = Json::parse_exact(data).map_err(ConnectError::data)?;
@@ -129,11 +134,19 @@ impl Format for JsonSchema {
         let mut reader = read::Reader {
             model,
             keeps_nulls: self.writer.keeps_nulls,
+            ignores_defaults: self.ignores_defaults,
             budget,
-            has_undeclared: false,
+            undeclared: self.preserves_undeclared.then(undeclared::Undeclared::default),
+            branches: Vec::new(),
         };
         let value = reader.value(model.root(), schema, Some(&json), None)?;
-        Ok((value, reader.has_undeclared))
+        let Some(extended) = reader.undeclared.take().and_then(|found| found.extend(schema)) else {
+            return Ok(SchemaAndValue::new(Arc::clone(schema), value));
+        };
+        drop(value);
+        reader.budget = Budget::for_json(data).map_err(read::too_large)?;
+        let value = reader.value(model.root(), &extended, Some(&json), None)?;
+        Ok(SchemaAndValue::new(extended, value))
     }
 }
 
@@ -172,7 +185,7 @@ mod tests {
         ];
         let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let text = format.to_schema_text(Some(&schema)).expect("a schema");
-        let legacy = format.to_legacy_schema_text(Some(&schema)).expect("a schema");
+        let legacy = format.to_legacy_schema_texts(&schema).pop().expect("a schema");
         assert!(legacy.starts_with(r#"{"type":"object","properties":{"z":{"type":"integer","connect.type":"int32","connect.index":0}"#), "{legacy}");
         let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
@@ -318,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn undeclared_members_are_detected_at_any_depth() {
+    fn undeclared_members_are_kept_at_any_depth() {
         let format = JsonSchema::new(&Properties::new());
         let text = r#"{"type":"object","properties":{"either":{"anyOf":[
             {"type":"object","properties":{"a":{"type":"integer"}}},
@@ -326,22 +339,26 @@ mod tests {
         let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).unwrap();
         let schema = format.to_connect_schema(&parsed, &[], None).unwrap();
         for (data, expected) in [
-            ("{}", false),
-            (r#"{"x":1}"#, true),
-            (r#"{"either":{"a":1,"x":1}}"#, true),
-            (r#"{"either":{"a":1,"b":1}}"#, false),
-            (r#"{"either":{"a":1,"b":1,"x":1}}"#, true),
+            ("{}", "{}"),
+            (r#"{"x":[1],"y":null}"#, r#"{"x":"[1]","y":null}"#),
+            (r#"{"either":{"a":1,"x":1}}"#, r#"{"either":{"a":1,"x":"1"}}"#),
+            (r#"{"either":{"a":1,"b":1}}"#, r#"{"either":{"a":1,"b":1}}"#),
+            (r#"{"either":{"a":1,"b":1,"x":1}}"#, r#"{"either":{"a":1,"x":"1","b":1}}"#),
         ] {
-            let read = format.read_declared(&parsed, &[], schema.as_ref(), data.as_bytes());
-            assert_eq!(read.unwrap().1, expected, "{data}");
+            let read = format.read_with_schema(&parsed, &[], schema.as_ref(), data.as_bytes());
+            let mut written = Vec::new();
+            format.write(&parsed, &read.unwrap(), &mut written).unwrap();
+            assert_eq!(String::from_utf8_lossy(&written), expected);
         }
     }
 
     #[test]
-    fn either_setting_keeps_nulls() {
+    fn nulls_are_kept_unless_a_setting_replaces_them() {
         let schema = Schema { default: Some(Value::Int32(7)), ..Schema::optional(Kind::Int32) };
         for (name, value, expected) in [
             ("replace.null.with.default", "true", Json::Integer(7)),
+            ("ignore.default.for.nullables", "false", Json::Integer(7)),
+            ("decimal.format", "BASE64", Json::Null),
             ("replace.null.with.default", "false", Json::Null),
             ("ignore.default.for.nullables", "true", Json::Null),
         ] {

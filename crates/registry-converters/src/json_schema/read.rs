@@ -12,15 +12,20 @@ use ottla_registry::decoding::{Budget, TooLarge, VALUE_BYTES};
 use ottla_registry::model::{Kind, Model, TypeId, select_branches};
 
 use super::to_connect::entry_types;
+use super::undeclared::Undeclared;
 use super::{KEY, VALUE};
 
 /// Reads one record.
 pub struct Reader<'a> {
     pub model: &'a Model,
     pub keeps_nulls: bool,
+    /// Whether an absent property is null even if it has a default.
+    pub ignores_defaults: bool,
     pub budget: Budget,
-    /// Whether an object had a member that its schema does not declare.
-    pub has_undeclared: bool,
+    /// The properties that the Connect schema lacks; `None` if they are not collected.
+    pub undeclared: Option<Undeclared>,
+    /// All branches that the next object is read into. Each branch declares some of its properties.
+    pub branches: Vec<Arc<Schema>>,
 }
 
 pub fn too_large(error: TooLarge) -> ConnectError {
@@ -39,9 +44,10 @@ impl Reader<'_> {
     ) -> Result<Value, ConnectError> {
         let (id, _) = self.model.unwrap_nullable(id);
         self.spend(VALUE_BYTES)?;
+        let is_null = json.is_some() && schema.optional && self.keeps_nulls;
         match (json, &schema.default) {
             (Some(json), _) if !json.is_null() => self.present(id, schema, json, scope),
-            (_, Some(default)) if !self.keeps_nulls => {
+            (_, Some(default)) if !is_null && !self.ignores_defaults => {
                 self.spend(content_bytes(default))?;
                 Ok(default.clone())
             }
@@ -62,6 +68,7 @@ impl Reader<'_> {
             || ConnectError::data("the schema refers to a struct that does not enclose it");
         let (schema, scope) = Around::resolve(schema, scope).ok_or_else(unknown)?;
         let inside = Around::fields_of(schema, scope);
+        let branches = std::mem::take(&mut self.branches);
         match (model.kind(id), json, &schema.element) {
             (Kind::Union { .. }, ..) => self.union(id, schema, json, &inside),
             (Kind::Record(record), Json::Object(members), _) => {
@@ -72,7 +79,23 @@ impl Reader<'_> {
                     declared_count += usize::from(member.is_some());
                     values.push(self.value(declared.id, &field.schema, member, Some(&inside))?);
                 }
-                self.has_undeclared |= declared_count < members.len();
+                for added in schema.fields.iter().skip(record.fields.len()) {
+                    self.spend(VALUE_BYTES)?;
+                    let member = json.get(&added.name).filter(|member| !member.is_null());
+                    values.push(member.map_or(Ok(Value::Null), |member| self.text(member))?);
+                }
+                if let Some(undeclared) = &mut self.undeclared
+                    && declared_count < members.len()
+                {
+                    for (name, _) in members {
+                        let takes = |branch: &Arc<Schema>| {
+                            branch.fields.is_empty() || branch.field(name).is_some()
+                        };
+                        if schema.field(name).is_none() && !branches.iter().any(takes) {
+                            undeclared.add(schema, name)?;
+                        }
+                    }
+                }
                 Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
             }
             (Kind::Array(item), Json::Array(items), Some(element)) => {
@@ -94,9 +117,6 @@ impl Reader<'_> {
             (Kind::Any | Kind::Null, ..) => self.text(json),
             // Symbols can be numbers.
             (Kind::Enum(_), ..) if json.as_str().is_none() => self.text(json),
-            (Kind::Int64, Json::Number(digits), _) if exceeds_int64(digits) => {
-                Err(ConnectError::data(format!("The integer {digits:.100} does not fit INT64")))
-            }
             _ => {
                 self.spend(json.as_str().map_or(0, str::len))?;
                 value_of_json(Some(schema), json)
@@ -119,19 +139,13 @@ impl Reader<'_> {
         }
         self.spend(branches.len() * VALUE_BYTES)?;
         let mut values = vec![Value::Null; branches.len()];
-        let had_undeclared = self.has_undeclared;
         for &index in &selected {
+            if selected.len() > 1 {
+                let schemas = selected.iter().map(|index| &schema.fields[*index].schema);
+                self.branches = schemas.cloned().collect();
+            }
             let branch = &schema.fields[index].schema;
             values[index] = self.value(branches[index].1, branch, Some(json), Some(inside))?;
-        }
-        // Several branches share the members, so each branch lacks some of them.
-        if selected.len() > 1 {
-            let is_declared = |name: &str| {
-                let mut branches = selected.iter().map(|index| &schema.fields[*index].schema);
-                branches.any(|branch| branch.fields.is_empty() || branch.field(name).is_some())
-            };
-            self.has_undeclared =
-                had_undeclared || json.members().iter().any(|(name, _)| !is_declared(name));
         }
         Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
     }
@@ -166,8 +180,4 @@ impl Reader<'_> {
     fn spend(&mut self, bytes: usize) -> Result<(), ConnectError> {
         self.budget.spend(bytes).map_err(too_large)
     }
-}
-
-fn exceeds_int64(digits: &str) -> bool {
-    digits.parse::<i64>().is_err() && digits.parse().is_ok_and(|n: f64| n.abs() >= i64::MAX as f64)
 }

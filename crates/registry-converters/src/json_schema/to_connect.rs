@@ -97,7 +97,7 @@ impl Mapper<'_> {
     fn expand(&mut self, id: TypeId, is_optional: bool) -> Result<Schema, ConnectError> {
         let declared = self.model.get(id);
         let mut schema = match &declared.kind {
-            Kind::Any | Kind::Null => Schema::optional(SchemaType::String).named(JSON_TEXT),
+            Kind::Any | Kind::Null => json_text(),
             Kind::Boolean => Schema::new(SchemaType::Boolean),
             Kind::Int8 => Schema::new(SchemaType::Int8),
             Kind::Int16 => Schema::new(SchemaType::Int16),
@@ -147,6 +147,11 @@ impl Mapper<'_> {
         }
         Ok(fields)
     }
+}
+
+/// Returns the schema of a string that holds a JSON value of any type.
+pub fn json_text() -> Schema {
+    Schema::optional(SchemaType::String).named(JSON_TEXT)
 }
 
 /// Returns the key and value types of a map entry.

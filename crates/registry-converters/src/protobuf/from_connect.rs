@@ -6,7 +6,9 @@ use std::fmt::Write as _;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType as Type, logical};
 
-use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPERS, has_wrapper, wrapper};
+use super::{
+    ENUM, KIND, PRECISION, Presence, Protobuf, RESERVED, TAG, UNION, WRAPPERS, has_wrapper, wrapper,
+};
 
 /// The options in Google's `wrappers.proto`, which is the schema for non-struct values.
 const WRAPPERS_OPTIONS: &str = r#"option java_package = "com.google.protobuf";
@@ -139,13 +141,17 @@ impl File<'_> {
             let (kind, options) = self.kind(&field.name, element, &mut inner, false)?;
             let is_list =
                 is_list || element.kind == Type::Map && self.style == SchemaStyle::Confluent;
-            let label = match (is_list, self.format.marks_optional && field.schema.optional) {
+            let label = match (
+                is_list,
+                self.format.presence != Presence::Unmarked && field.schema.optional,
+            ) {
                 (true, _) => "repeated ",
                 (false, true) if element.kind != Type::Map => "optional ",
                 _ => "",
             };
             let _ = writeln!(fields, "{label}{kind} {} = {tag}{options};", field.name);
         }
+        fields.extend(parameter(schema, RESERVED).map(|tag| format!("reserved {tag};\n")));
         self.open.truncate(depth);
         Ok(format!("message {name} {{\n{fields}{}}}\n", inner.text))
     }
@@ -258,12 +264,14 @@ impl File<'_> {
         }
         let name = entry_name(&self.name(schema));
         let mut entry = Inner::default();
+        let is_marked = self.format.presence == Presence::Written && value.optional;
+        let label = if is_marked { "optional " } else { "" };
         let (key, key_options) = self.kind("key", key, &mut entry, false)?;
         let (value, value_options) = self.kind("value", value, &mut entry, false)?;
         if inner.names.insert(name.clone()) {
             let _ = writeln!(
                 inner.text,
-                "message {name} {{\n{key} key = 1{key_options};\n{value} value = 2{value_options};\n{}}}",
+                "message {name} {{\n{key} key = 1{key_options};\n{label}{value} value = 2{value_options};\n{}}}",
                 entry.text
             );
         }
@@ -352,7 +360,7 @@ fn parameter<'a>(schema: &'a Schema, name: &str) -> Option<&'a str> {
 }
 
 /// Returns the field number if the schema was derived from Protobuf.
-fn tag(schema: &Schema) -> Option<usize> {
+pub fn tag(schema: &Schema) -> Option<usize> {
     parameter(schema, TAG).and_then(|tag| tag.parse().ok())
 }
 

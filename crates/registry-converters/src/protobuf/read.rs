@@ -1,5 +1,6 @@
 //! Converts Protobuf messages to Connect values.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
@@ -65,7 +66,7 @@ pub(super) fn read_value(
         ProtobufValue::I32(number) => Some(i64::from(*number)),
         ProtobufValue::I64(number) => Some(*number),
         ProtobufValue::U32(number) => Some((*number).into()),
-        ProtobufValue::U64(number) => Some(*number as i64),
+        ProtobufValue::U64(number) => Some(fitted(*number, schema)?),
         _ => None,
     };
     Ok(match (schema.kind, value, whole) {
@@ -115,9 +116,9 @@ pub(super) fn read_value(
             }
             _ => logical_value(message, schema).ok_or_else(mismatch)?,
         },
-        (Type::Int8, _, Some(number)) => Value::Int8(number as i8),
-        (Type::Int16, _, Some(number)) => Value::Int16(number as i16),
-        (Type::Int32, _, Some(number)) => Value::Int32(number as i32),
+        (Type::Int8, _, Some(number)) => Value::Int8(fitted(number, schema)?),
+        (Type::Int16, _, Some(number)) => Value::Int16(fitted(number, schema)?),
+        (Type::Int32, _, Some(number)) => Value::Int32(fitted(number, schema)?),
         (Type::Int64, _, Some(number)) => Value::Int64(number),
         (Type::Float32, ProtobufValue::F32(number), _) => Value::Float32(*number),
         (Type::Float64, ProtobufValue::F64(number), _) => Value::Float64(*number),
@@ -133,6 +134,15 @@ pub(super) fn read_value(
     })
 }
 
+/// Converts an integer to the type of its Connect schema.
+fn fitted<T: TryFrom<N>, N: Copy + Display>(number: N, schema: &Schema) -> Result<T, ConnectError> {
+    T::try_from(number).map_err(|_| {
+        let kind = schema.kind.name();
+        ConnectError::data(format!("A number does not fit {kind}"))
+            .with_sensitive_message(format!("The number {number} does not fit {kind}"))
+    })
+}
+
 fn logical_value(message: &DynamicMessage, schema: &Schema) -> Option<Value> {
     let number = |name: &str| {
         let value = message.get_field_by_name(name)?;
@@ -140,7 +150,9 @@ fn logical_value(message: &DynamicMessage, schema: &Schema) -> Option<Value> {
     };
     let ms_of_nanos = || Some(number("nanos")? / i64::from(NANOS_PER_MS));
     Some(match schema.name.as_deref()? {
-        logical::TIMESTAMP => Value::Date(number("seconds")?.checked_mul(1000)? + ms_of_nanos()?),
+        logical::TIMESTAMP => {
+            Value::Date(number("seconds")?.checked_mul(1000)?.checked_add(ms_of_nanos()?)?)
+        }
         logical::DATE => {
             let year = number("year")?;
             let month = number("month")?;

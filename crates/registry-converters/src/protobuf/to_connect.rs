@@ -9,7 +9,7 @@ use ottla_registry::model::{LogicalType, Meaning, Vocabulary, field_parameter};
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped};
+use super::{ENUM, KIND, PRECISION, Presence, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped};
 use crate::converter::STRUCTS_MAX;
 use crate::struct_cache::StructCache;
 
@@ -132,7 +132,7 @@ impl Protobuf {
             schema = Schema::array(Schema { optional: true, ..schema }.into());
         }
         let is_message = matches!(field.kind(), Kind::Message(_) | Kind::Enum(_));
-        let is_marked = match (self.marks_optional, self.wraps_optional) {
+        let is_marked = match (self.presence == Presence::Declared, self.wraps_optional) {
             // This also covers proto2, where a field is either required or optional.
             (true, _) => !field.is_list() && field.supports_presence() && !is_required(field),
             (false, wraps) => !wraps,

@@ -9,10 +9,11 @@ use prost_reflect::{
     Value as ProtobufValue,
 };
 
-use super::{NANOS_PER_MS, UNION, failed, wrapped};
+use super::{NANOS_PER_MS, UNION, wrapped};
+use crate::converter::unfit_value;
 
 fn set(message: &mut DynamicMessage, name: &str, value: ProtobufValue) -> Result<(), ConnectError> {
-    message.try_set_field_by_name(name, value).map_err(failed)
+    message.try_set_field_by_name(name, value).map_err(unfit_value)
 }
 
 /// Converts a struct to a message.
@@ -88,7 +89,7 @@ pub(super) fn set_field(
         Value::Map(entries) => map_for(&field, entries, keeps_nulls)?,
         value => value_for(&field.kind(), value, keeps_nulls)?,
     };
-    message.try_set_field(&field, value).map_err(failed)
+    message.try_set_field(&field, value).map_err(unfit_value)
 }
 
 fn map_for(
@@ -145,8 +146,12 @@ fn value_for(kind: &Kind, value: &Value, keeps_nulls: bool) -> Result<ProtobufVa
         (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _, Some(number)) => {
             ProtobufValue::I64(number)
         }
-        (Kind::Uint32 | Kind::Fixed32, _, Some(number)) => ProtobufValue::U32(number as u32),
-        (Kind::Uint64 | Kind::Fixed64, _, Some(number)) => ProtobufValue::U64(number as u64),
+        (Kind::Uint32 | Kind::Fixed32, _, Some(number)) => {
+            ProtobufValue::U32(number.try_into().map_err(|_| mismatch())?)
+        }
+        (Kind::Uint64 | Kind::Fixed64, _, Some(number)) => {
+            ProtobufValue::U64(number.try_into().map_err(|_| mismatch())?)
+        }
         (Kind::Float, Value::Float32(number), _) => ProtobufValue::F32(*number),
         (Kind::Double, Value::Float64(number), _) => ProtobufValue::F64(*number),
         (Kind::Bool, Value::Boolean(flag), _) => ProtobufValue::Bool(*flag),

@@ -4,6 +4,7 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use ottla_registry::schema::SchemaType;
+use ottla_registry::state::subject::GLOBAL_CONTEXT;
 use ottla_registry::state::{
     ErrorCode, Registry, RegistryError, Request, Response, Subject, Version, VersionNumber,
 };
@@ -188,7 +189,12 @@ pub(super) async fn register(
         return verbatim::import(&name, &call).await;
     }
     let subject = call.resolved(&name)?;
-    let (body, schema) = SchemaBody::parse(&call)?;
+    let (body, mut schema) = SchemaBody::parse(&call)?;
+    if call.flag("forceUnlessConfigured") && call.service()?.config.compatibility_level.is_none() {
+        let subject = subject.clone();
+        schema.force |=
+            !call.compute(move |_, registry| Ok(has_checks(registry, &subject))).await?;
+    }
     // Clients send -1 for no ID and 0 for no version. Version -1 means the next version.
     let id = body.id.filter(|id| *id > 0);
     let version = body.version.filter(|version| *version != 0);
@@ -199,6 +205,18 @@ pub(super) async fn register(
     let descriptor = is_descriptor.then(|| schema.schema.clone());
     let change = Request::Register { subject: subject.clone(), schema, id, version };
     registered(&call, &subject, &call.write(change).await?, descriptor)
+}
+
+/// Returns true if a user has configured the compatibility checks of a subject, its context or the
+/// whole registry.
+fn has_checks(registry: &Registry, subject: &Subject) -> bool {
+    let contexts = [subject.context.as_str(), GLOBAL_CONTEXT].map(Subject::of_context);
+    let scopes = [None, Some(&contexts[0]), Some(&contexts[1]), Some(subject)];
+    scopes.into_iter().filter_map(|scope| registry.stored_config(scope)).any(|config| {
+        config.compatibility_level.is_some()
+            || config.compatibility_policy.is_some()
+            || config.validate_fields == Some(true)
+    })
 }
 
 pub(super) async fn lookup(

@@ -1,0 +1,243 @@
+//! Registers a source's schemas so that an ordinary migration does not stop the source.
+//!
+//! A schema that is derived from a table knows nothing about the subject's earlier versions, so the
+//! registry rejects it after `SET NOT NULL`, a rename, or the addition of a required column. The
+//! converter then registers a variant that can also read the older records: those fields are
+//! optional, and Protobuf fields keep their numbers. The registry checks the variant at the
+//! subject's compatibility level, which is never changed.
+//!
+//! The strict rules of JSON Schema reject every new property, because an older record might have
+//! had that property with another type. A source writes only declared properties, so the lenient
+//! rules suffice. Ottla's registry accepts such a schema unless a user has set a level.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Schema, SchemaType as Kind, Struct, Value};
+use ottla_registry::compatibility::{self, Level, Policy};
+use ottla_registry::schema::{ParsedSchema, SchemaType};
+use ottla_registry_client::ClientError;
+use ottla_serializers::{
+    Error, Field, RegistryClient, Schema as RegistrySchema, WriterSchema, WriterSettings, load,
+};
+
+use crate::converter::Format;
+
+/// A writer schema, and the variant of the source's schema that it was generated from, if any.
+pub type Resolved = (WriterSchema, Option<Arc<Schema>>);
+
+/// Finds or registers the writer schemas of a topic.
+pub struct Registration<'a, F> {
+    pub format: &'a F,
+    pub settings: &'a WriterSettings,
+    pub registry: &'a RegistryClient,
+    pub topic: &'a str,
+}
+
+impl<F: Format> Registration<'_, F> {
+    /// Returns the writer schema for `schema`, whose text is in `described`.
+    pub async fn resolve(
+        &self,
+        schema: Option<&Schema>,
+        described: &RegistrySchema,
+    ) -> Result<Resolved, Error> {
+        let config = self.settings.config();
+        let unchanged = || async { Ok((self.find(schema, described).await?, None)) };
+        let Some(schema) = schema.filter(|own| config.auto_register && own.kind == Kind::Struct)
+        else {
+            return unchanged().await;
+        };
+        // The registry accepts shifted field numbers if the types match, so Protobuf cannot wait
+        // for a rejection. Keys do wait, because they must keep the ID that they contain.
+        if F::TYPE != SchemaType::Protobuf || config.field == Field::Key {
+            match unchanged().await {
+                Err(error) if is_incompatible(&error) => {}
+                found => return found,
+            }
+        }
+        let (subject, latest) = match self.latest(described).await {
+            Err(error) if !error.is_outage() => return unchanged().await,
+            found => found?,
+        };
+        let Some(evolved) = self.format.evolved(schema, &latest).map(Arc::new) else {
+            return unchanged().await;
+        };
+        let text = self.format.to_schema_text(Some(&evolved));
+        let described =
+            RegistrySchema::new(F::TYPE, text.map_err(|error| Error::Data(error.message))?);
+        let mut found = self.find(Some(&evolved), &described).await;
+        if found.as_ref().is_err_and(is_incompatible)
+            && is_readable(&load(self.registry, &described).await?, &latest)
+        {
+            self.registry
+                .register_unless_restricted(&subject, &described, config.normalize)
+                .await?;
+            found = self.find(Some(&evolved), &described).await;
+        }
+        Ok((found?, Some(evolved)))
+    }
+
+    async fn find(
+        &self,
+        schema: Option<&Schema>,
+        described: &RegistrySchema,
+    ) -> Result<WriterSchema, Error> {
+        let error = match self.settings.find(self.registry, self.topic, described).await {
+            Err(error) if !error.is_outage() => error,
+            found => return found,
+        };
+        // The subject may hold the schema that an earlier release registered, and reject any other.
+        let texts = schema.map(|schema| self.format.to_legacy_schema_texts(schema));
+        for text in texts.unwrap_or_default().into_iter().filter(|text| *text != described.schema) {
+            let legacy = RegistrySchema::new(F::TYPE, text);
+            match self.settings.find(self.registry, self.topic, &legacy).await {
+                Err(error) if !error.is_outage() => {}
+                found => return found,
+            }
+        }
+        // The first error refers to the current schema.
+        Err(error)
+    }
+
+    /// Returns the subject and its latest version, bypassing the cache.
+    async fn latest(&self, described: &RegistrySchema) -> Result<(String, ParsedSchema), Error> {
+        let subject = self.settings.subject(self.registry, self.topic, described).await?;
+        let latest = self.registry.with_empty_cache().latest_details(&subject).await?;
+        Ok((subject, load(self.registry, &latest.schema).await?))
+    }
+}
+
+fn is_incompatible(error: &Error) -> bool {
+    matches!(error, Error::Registry(ClientError::Refused { code: 409 | 40901, .. }))
+}
+
+/// Returns true if `schema` can read all records that a source has written with `latest`.
+fn is_readable(schema: &ParsedSchema, latest: &ParsedSchema) -> bool {
+    compatibility::check(Level::Backward, Policy::Lenient, schema, latest).is_empty()
+}
+
+/// Makes the fields optional for which records with the schema `latest` may have no value.
+pub fn relaxed(schema: &Schema, latest: &Schema) -> Schema {
+    let mut schema = Schema { optional: schema.optional || latest.optional, ..schema.clone() };
+    if latest.repeats().is_some() {
+        return schema;
+    }
+    for field in &mut schema.fields {
+        match latest.field(&field.name) {
+            Some((_, known)) => field.schema = Arc::new(relaxed(&field.schema, known)),
+            None if field.schema.default.is_some() => {}
+            None => Arc::make_mut(&mut field.schema).optional = true,
+        }
+    }
+    if let Some((element, known)) = schema.element.as_mut().zip(latest.element.as_ref()) {
+        *element = Arc::new(relaxed(element, known));
+    }
+    schema
+}
+
+/// Copies a value, giving its structs the corresponding parts of a [`relaxed`] schema.
+pub fn with_schema(value: &Value, schema: &Arc<Schema>) -> Value {
+    match (value, &schema.element) {
+        (Value::Struct(record), _) if schema.repeats().is_none() => {
+            let fields = record.values.iter().zip(&schema.fields);
+            let values = fields.map(|(value, field)| with_schema(value, &field.schema)).collect();
+            Value::Struct(Struct { schema: Arc::clone(schema), values })
+        }
+        (Value::Array(items), Some(element)) => {
+            Value::Array(items.iter().map(|item| with_schema(item, element)).collect())
+        }
+        (Value::Map(entries), Some(element)) => {
+            let entry = |(key, value): &(Value, Value)| (key.clone(), with_schema(value, element));
+            Value::Map(entries.iter().map(entry).collect())
+        }
+        _ => value.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::config::Properties;
+    use ottla_connect_api::data::{Field, SchemaAndValue};
+
+    use super::*;
+    use crate::avro::Avro;
+    use crate::json_schema::JsonSchema;
+    use crate::protobuf::Protobuf;
+
+    /// The columns after each migration. `?` marks a nullable column, and `#` an integer.
+    const VERSIONS: [&[&str]; 7] = [
+        &["#id", "note?", "#total?"],
+        &["#id", "note", "#total?"],
+        &["#id", "title", "#total?"],
+        &["#id", "title", "#total?", "added"],
+        &["#id", "#total?", "added"],
+        &["#id", "#total?"],
+        &["#id", "#total?", "#count"],
+    ];
+
+    fn event(columns: &[&str]) -> SchemaAndValue {
+        let column = |name: &&str| {
+            let value = if name.starts_with('#') {
+                Value::Int32(1)
+            } else {
+                Value::Bytes(vec![200].into())
+            };
+            let schema =
+                Schema { optional: name.ends_with('?'), ..Schema::new(value.kind().unwrap()) };
+            (Field::new(name.trim_matches(['#', '?']), schema), value)
+        };
+        let (fields, values) = columns.iter().map(column).unzip();
+        let row = Arc::new(Schema { optional: true, ..Schema::structure(fields).named("t.Value") });
+        let rows = ["before", "after"].map(|name| Field::new(name, Arc::clone(&row)));
+        let schema = Arc::new(Schema::structure(rows.into()).named("t.Envelope"));
+        let values = vec![Value::Null, Value::Struct(Struct { schema: row, values })];
+        SchemaAndValue::new(Arc::clone(&schema), Value::Struct(Struct { schema, values }))
+    }
+
+    /// Follows the migrations, and returns the text of the last version.
+    fn migrate<F: Format>(policy: Policy) -> String {
+        let format = F::new(&Properties::new());
+        let parse = |text: &str| ParsedSchema::parse(F::TYPE, text, &[], true).expect(text);
+        let mut text = format.to_schema_text(event(VERSIONS[0]).schema.as_ref()).unwrap();
+        for columns in VERSIONS {
+            let event = event(columns);
+            let evolve = |latest: &str| {
+                let evolved = format.evolved(event.schema.as_ref().unwrap(), &parse(latest));
+                let evolved = Arc::new(evolved.unwrap());
+                (format.to_schema_text(Some(&evolved)).unwrap(), evolved)
+            };
+            let (next, schema) = evolve(&text);
+            assert_eq!(evolve(&next).0, next, "a restart must find the same version");
+            let parsed = parse(&next);
+            let found = compatibility::check(Level::Backward, policy, &parsed, &parse(&text));
+            assert!(found.is_empty(), "{columns:?}: {found:?}");
+            let mut bytes = Vec::new();
+            let value = with_schema(&event.value, &schema);
+            format.write(&parsed, &SchemaAndValue::new(schema, value), &mut bytes).unwrap();
+            let schema = format.to_connect_schema(&parsed, &[0], None).unwrap();
+            let read = format.read(&parsed, &[0], schema.as_ref(), &bytes).unwrap();
+            assert_eq!(read.to_string(), event.value.to_string());
+            text = next;
+        }
+        text
+    }
+
+    #[test]
+    fn migrations_are_backward_compatible() {
+        migrate::<Avro>(Policy::Strict);
+        migrate::<JsonSchema>(Policy::Lenient);
+        let text = migrate::<Protobuf>(Policy::Strict);
+        assert!(text.contains("total = 3;") && text.contains("count = 6;"), "{text}");
+    }
+
+    #[test]
+    fn marking_protobuf_fields_as_optional_is_compatible() {
+        let format = Protobuf::new(&Properties::new());
+        let schema = event(VERSIONS[0]).schema.unwrap();
+        let parse =
+            |text: &str| ParsedSchema::parse(SchemaType::Protobuf, text, &[], true).unwrap();
+        let marked = parse(&format.to_schema_text(Some(&schema)).unwrap());
+        let unmarked = parse(&format.to_legacy_schema_texts(&schema)[0]);
+        let found = compatibility::check(Level::Full, Policy::Strict, &marked, &unmarked);
+        assert!(found.is_empty(), "{found:?}");
+    }
+}
