@@ -1,5 +1,7 @@
 //! Chooses the types of new columns and formats values for PostgreSQL. Performs no I/O.
 
+use std::ops::Range;
+
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
@@ -8,6 +10,10 @@ use ottla_connectors_common::time;
 
 use super::{literals, semantic};
 use crate::sink::ColumnTimes;
+
+/// Magnitudes of milliseconds that overflow as microseconds. Sources use the numbers on both sides
+/// of this range for infinity.
+const OVERFLOWING_MS: Range<u64> = i64::MAX as u64 / 1000 + 2..9_223_372_036_825_200_000;
 
 /// Returns the SQL type for a new column.
 pub fn type_of(schema: &Schema) -> Option<String> {
@@ -85,6 +91,9 @@ fn plain_text(
     schema: &Schema,
     column: &str,
 ) -> Result<Option<String>, ConnectError> {
+    if overflows(value, schema, column) {
+        return Err(ConnectError::data("the timestamp is out of range; hint: check its unit"));
+    }
     if let Some(text) =
         literals::text(value, schema, column).or_else(|| semantic::text(value, schema, column))
     {
@@ -145,6 +154,19 @@ fn plain_text(
     }))
 }
 
+/// Returns true if a finite timestamp would be written as infinity.
+fn overflows(value: &Value, schema: &Schema, column: &str) -> bool {
+    match value {
+        Value::Date(ms) => OVERFLOWING_MS.contains(&ms.unsigned_abs()),
+        Value::Int64(ms) => {
+            OVERFLOWING_MS.contains(&ms.unsigned_abs())
+                && schema.is("io.debezium.time.Timestamp")
+                && times_of(column) != ColumnTimes::Other
+        }
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -174,5 +196,15 @@ mod tests {
         assert_eq!(read(Value::Array(items), list), some(r#"{"a\"b",NULL}"#));
         assert!(text(&Value::Map(Vec::new()), &plain(), "").is_err());
         assert_eq!(read(Value::Float64(2.0), plain()), some("2"));
+    }
+
+    #[test]
+    fn a_timestamp_that_overflows_is_an_error_but_infinity_is_not() {
+        let schema = Schema::logical(logical::TIMESTAMP, 0);
+        let read = |ms| text(&Value::Date(ms), &schema, "timestamp").ok().flatten();
+        assert_eq!(read(1_700_000_000_000_000_000), None);
+        for ms in [i64::MAX / 1000, i64::MIN.div_euclid(1000), -9_223_372_036_832_400_000] {
+            assert!(read(ms).is_some_and(|text| text.ends_with("infinity")), "{ms}");
+        }
     }
 }

@@ -2,18 +2,21 @@
 //! accident. Performs no I/O.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
+use ottla_connectors_common::routing::{Sharing, TopicRouting};
 
 use super::config::SinkConfig;
-use super::debezium::events::{Handling, fill_in_source};
+use super::debezium::events::fill_in_source;
 use super::debezium::partitions::Partitions;
 use super::dialect::{SinkDialect, WriteError};
 use super::fields;
 use crate::TableName;
+
+const SOURCE_TABLE: &str = "${source.table}";
 
 /// The change that a record requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,8 +55,6 @@ pub struct Routes {
     by_topic: BTreeMap<String, TableName>,
     /// The topic or event source that each table is named after.
     owners: BTreeMap<TableName, String>,
-    /// The topics whose records each table has received, if truncates are applied.
-    writers: BTreeMap<TableName, BTreeSet<Arc<str>>>,
 }
 
 impl Routes {
@@ -81,6 +82,7 @@ impl Routes {
         &mut self,
         config: &SinkConfig,
         partitions: &Partitions,
+        routing: &TopicRouting,
         batch: Batch<'a>,
         index: usize,
     ) -> Result<Option<Change<'a>>, WriteError> {
@@ -98,6 +100,7 @@ impl Routes {
         };
         if operation == Operation::Truncate {
             partitions.check_truncate(&position.topic)?;
+            check_table_is_own::<D>(config, routing, &record, &position.topic)?;
         } else {
             fields::check(config, &record)?;
         }
@@ -106,7 +109,7 @@ impl Routes {
             let mut name = fill_in_source(&format, original)?;
             let table = D::table(&name, config.folds_case);
             // Tables in different schemas or servers may have the same name.
-            if format.contains("${source.table}") {
+            if format.contains(SOURCE_TABLE) {
                 name.extend([" in topic ", record.topic.as_str()]);
             }
             self.claim(&table, &name).map(|()| table)
@@ -114,36 +117,7 @@ impl Routes {
             self.table::<D>(config, &record.topic)
         };
         let table = table.map_err(WriteError::from_task_error)?;
-        let change = Change { index, operation, table, record, position };
-        if config.debezium.is_some_and(|reader| reader.truncates == Handling::Apply) {
-            self.check_writers(config, partitions, &change)?;
-        }
-        Ok(Some(change))
-    }
-
-    /// Rejects a truncate that would delete another topic's rows.
-    fn check_writers(
-        &mut self,
-        config: &SinkConfig,
-        partitions: &Partitions,
-        change: &Change<'_>,
-    ) -> Result<(), ConnectError> {
-        let own = &change.position.topic;
-        let writers = self.writers.entry(change.table.clone()).or_default();
-        writers.insert(Arc::clone(own));
-        if change.operation != Operation::Truncate {
-            return Ok(());
-        }
-        let has_one_table = !config.names_tables_by_source() && !config.names_table_after(own);
-        let assigned = partitions.topics().filter(|_| has_one_table);
-        let Some(other) = writers.iter().chain(assigned).find(|topic| *topic != own) else {
-            return Ok(());
-        };
-        Err(ConnectError::data(format!(
-            "a truncate event in {own} would also delete the rows of topic {other} from {}; hint: \
-             remove skipped.operations from the source, so that it deletes each row instead",
-            change.table.full_name()
-        )))
+        Ok(Some(Change { index, operation, table, record, position }))
     }
 
     fn table<D: SinkDialect>(
@@ -174,6 +148,30 @@ impl Routes {
             table.full_name()
         )))
     }
+}
+
+/// Rejects a truncate in `topic` that could delete another topic's rows.
+fn check_table_is_own<D: SinkDialect>(
+    config: &SinkConfig,
+    routing: &TopicRouting,
+    record: &ConnectRecord,
+    topic: &str,
+) -> Result<(), ConnectError> {
+    let own = config.table(&record.topic);
+    let is_same_table = |routed: &str| {
+        // Only topics with one name may share a table that is named after its source.
+        if own.contains(SOURCE_TABLE) {
+            return routed == record.topic;
+        }
+        D::table(&config.table(routed), config.folds_case) == D::table(&own, config.folds_case)
+    };
+    if routing.sharing(topic, record.timestamp, is_same_table) == Sharing::Never {
+        return Ok(());
+    }
+    Err(ConnectError::data(format!(
+        "a truncate event in {topic} would also delete another topic's rows from {own}; hint: \
+         remove skipped.operations from the source, so that it deletes each row instead"
+    )))
 }
 
 #[cfg(test)]

@@ -168,7 +168,8 @@ fn common_keys() -> Vec<ConfigKey> {
         )
         .or_null(),
         flag("auto.create", "Create missing tables."),
-        flag("auto.evolve", "Add missing columns, and make columns nullable if records need it."),
+        flag("auto.evolve", "Add missing columns, and make columns nullable if records need it. \
+             With auto.create, also widen integer and decimal columns."),
         key(
             "quote.sql.identifiers",
             ConfigType::String,

@@ -8,7 +8,7 @@ use ottla_connect_api::{
 };
 use ottla_connect_warnings::{resolve, retrying};
 use ottla_connectors_common::descriptor;
-use ottla_connectors_common::routing::own_positions;
+use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use tokio::time::{Instant, sleep_until};
 
 use super::changes::{Batch, Routes};
@@ -116,7 +116,7 @@ impl SinkConnector for JdbcSink {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        Box::pin(async move { start(config::read(Vendor::Confluent, config)?) })
+        Box::pin(async move { start(config::read(Vendor::Confluent, config)?, config) })
     }
 
     fn preflight<'a>(
@@ -132,7 +132,7 @@ impl SinkConnector for AivenJdbcSink {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        Box::pin(async move { start(config::read(Vendor::Aiven, config)?) })
+        Box::pin(async move { start(config::read(Vendor::Aiven, config)?, config) })
     }
 
     fn preflight<'a>(
@@ -148,7 +148,7 @@ impl SinkConnector for DebeziumJdbcSink {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        Box::pin(async move { start(debezium::config::read(config)?) })
+        Box::pin(async move { start(debezium::config::read(config)?, config) })
     }
 
     fn preflight<'a>(
@@ -159,10 +159,14 @@ impl SinkConnector for DebeziumJdbcSink {
     }
 }
 
-fn start((database, config): (Database, SinkConfig)) -> Result<Box<dyn SinkTask>, ConnectError> {
+fn start(
+    (database, config): (Database, SinkConfig),
+    properties: &Properties,
+) -> Result<Box<dyn SinkTask>, ConnectError> {
+    let routing = TopicRouting::new(properties)?;
     Ok(match database {
-        Database::Postgres(server) => Box::new(JdbcTask::<Postgres>::new(config, server)?),
-        Database::MySql(server) => Box::new(JdbcTask::<MySql>::new(config, server)?),
+        Database::Postgres(server) => Box::new(JdbcTask::<Postgres>::new(config, routing, server)?),
+        Database::MySql(server) => Box::new(JdbcTask::<MySql>::new(config, routing, server)?),
     })
 }
 
@@ -203,6 +207,7 @@ async fn table_problems<D: SinkDialect>(
 struct JdbcTask<D: SinkDialect> {
     writer: Writer<D>,
     routes: Routes,
+    routing: TopicRouting,
     /// Empty except in Debezium's sink.
     partitions: Partitions,
     collisions: Collisions,
@@ -214,9 +219,14 @@ struct JdbcTask<D: SinkDialect> {
 }
 
 impl<D: SinkDialect> JdbcTask<D> {
-    fn new(config: SinkConfig, server: D::Server) -> Result<Self, ConnectError> {
+    fn new(
+        config: SinkConfig,
+        routing: TopicRouting,
+        server: D::Server,
+    ) -> Result<Self, ConnectError> {
         Ok(JdbcTask {
             routes: Routes::new::<D>(&config)?,
+            routing,
             partitions: Partitions::default(),
             collisions: Collisions::default(),
             writer: Writer::new(config, server),
@@ -236,7 +246,7 @@ impl<D: SinkDialect> JdbcTask<D> {
         let mut changes = Vec::with_capacity(batch.records.len());
         let mut rejected = Vec::new();
         for index in 0..batch.records.len() {
-            match self.routes.change::<D>(config, &self.partitions, batch, index) {
+            match self.routes.change::<D>(config, &self.partitions, &self.routing, batch, index) {
                 Ok(change) => changes.extend(change),
                 Err(failure) if failure.is_caused_by_record && config.tolerates_errors => {
                     rejected.push((index, failure.error));
@@ -330,6 +340,10 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
             self.partitions.assign(reader, added, revoked);
         }
         Box::pin(async { Ok(()) })
+    }
+
+    fn topics_matched(&mut self, topics: &[String]) {
+        self.routing.add_topics(topics);
     }
 
     fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {

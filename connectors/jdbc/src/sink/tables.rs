@@ -16,6 +16,9 @@ use super::statements;
 use crate::precision::Precision;
 use crate::{DatabaseError, TableName};
 
+/// Largest scale that all databases support.
+const SCALE_MAX: i32 = 30;
+
 /// A table's columns by name.
 type Columns = BTreeMap<String, ExistingColumn>;
 
@@ -258,10 +261,18 @@ fn outgrown<'a>(
         .filter(move |column| (is_write || column.is_key) && column.is_outgrown_by(&change.record))
 }
 
-/// Returns true if a field's scale has grown since the sink created its column in MySQL.
-fn has_larger_scale(column: &SinkColumn) -> bool {
-    column.kind.starts_with("decimal(65,")
+/// Returns true if a field's scale has grown since the sink created its column. Confluent's sink
+/// limits the scale only in MySQL, where it uses the maximum precision.
+fn has_larger_scale(config: &SinkConfig, column: &SinkColumn) -> bool {
+    let is_own_type = if config.debezium.is_some() {
+        column.kind == "numeric" || column.kind.starts_with("decimal(")
+    } else {
+        column.kind.starts_with("decimal(65,")
+    };
+    is_own_type
+        && config.widens_columns()
         && column.schema.is(logical::DECIMAL)
+        && column.schema.scale().is_some_and(|scale| scale <= SCALE_MAX)
         && matches!(column.precision, Some(Precision::Scale(_)))
 }
 
@@ -381,8 +392,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         all: &[SinkColumn],
         change: &Change<'_>,
     ) -> Vec<(String, ColumnChange)> {
-        let rescaled =
-            all.iter().filter(|column| self.config.widens_columns() && has_larger_scale(column));
+        let rescaled = all.iter().filter(|column| has_larger_scale(self.config, column));
         let needed = |column: &SinkColumn| {
             let needed = if column.awaits_null && fields::value(column, &change.record).is_null() {
                 ColumnChange::Nullable

@@ -3,14 +3,25 @@
 use ottla_connect_api::ConnectError;
 use tokio::time::Instant;
 
+use super::blocks::{Block, Tally, index_of, span_of};
 use super::dialect::SourceDialect;
-use super::position::{Offset, Position};
+use super::position::{Offset, Position, Span};
 use super::rows::Rows;
-use super::window::{OpenTransaction, RowId, Search, Span, Window};
+use super::window::{OpenTransaction, RowId, Search, Window};
 use crate::DatabaseError as _;
 
 /// Number of row IDs that are fetched at once.
 const FETCH_ROWS: usize = 1000;
+
+/// The result of a search.
+pub struct Findings {
+    /// The blocks that have late rows, with their current tallies.
+    pub blocks: Vec<Block>,
+    /// The span that contains the late rows among the remembered rows.
+    pub late: Option<Span>,
+    /// The position that settles once these rows have been sent.
+    pub settled: Position,
+}
 
 /// Reads the IDs of a table's rows.
 pub struct Scanner<'a, D: SourceDialect> {
@@ -26,27 +37,25 @@ impl<D: SourceDialect> Scanner<'_, D> {
         };
         let mut window = Window::new(offset.position, settled);
         if let Some(span) = window.remembered() {
-            self.scan(span, |row| window.remember(row)).await?;
+            self.scan(span, self.rows.compares_values, |row| window.remember(row)).await?;
         }
         Ok(if window.offset() == offset { window } else { Window::new(offset.position, settled) })
     }
 
-    /// Returns the span that contains the late rows, if there are any, and the position that
-    /// settles once they have been sent.
-    pub async fn search(
-        &mut self,
-        window: &mut Window,
-    ) -> Result<(Option<Span>, Position), ConnectError> {
+    /// Looks for late rows.
+    pub async fn search(&mut self, window: &mut Window) -> Result<Findings, ConnectError> {
+        let aged = window.aged();
         // A transaction that is not observed has ended before the search begins.
         let settled = self.observe(window).await?;
-        window.reopen();
-        let Some(span) = window.remembered() else { return Ok((None, settled)) };
-        let mut search = Search::new(span);
-        self.scan(span, |row| _ = search.is_late(window, row)).await?;
+        let blocks = self.late_blocks(window.blocks.to_check(aged, settled), settled).await?;
+        let Some(span) = window.remembered() else {
+            return Ok(Findings { blocks, late: None, settled });
+        };
+        let search = self.compare(window, span).await?;
         for row in search.ambiguous {
             window.remove(row);
         }
-        Ok((search.late, settled))
+        Ok(Findings { blocks, late: search.late, settled })
     }
 
     async fn observe(&mut self, window: &mut Window) -> Result<Position, ConnectError> {
@@ -56,37 +65,66 @@ impl<D: SourceDialect> Scanner<'_, D> {
         let Some(read_uncommitted) = D::READ_UNCOMMITTED else {
             return Ok(window.observe(now, open));
         };
-        if let Some(span) = window.overflow() {
-            let mut surplus = 0_i64;
+        let mut uncommitted = Vec::new();
+        let blocks = window.blocks.to_vec();
+        if !blocks.is_empty() {
             self.run(read_uncommitted).await?;
-            self.scan(span, |_| surplus += 1).await?;
-            self.scan(span, |_| surplus -= 1).await?;
-            if surplus > 0 {
-                return Ok(span.after);
-            }
-        } else if let Some(span) = window.remembered() {
-            let mut search = Search::new(span);
-            self.run(read_uncommitted).await?;
-            self.scan(span, |row| _ = search.is_late(window, row)).await?;
-            // The first uncommitted row stands for its transaction.
-            open.extend(search.late.map(|Span { after, .. }| OpenTransaction {
-                id: format!("{after:?}"),
-                is_writing: true,
-                after: Some(after),
-            }));
+            let late = self.late_blocks(blocks, Position::default()).await?;
+            uncommitted.extend(span_of(&late));
         }
+        if let Some(span) = window.remembered() {
+            self.run(read_uncommitted).await?;
+            uncommitted.extend(self.compare(window, span).await?.late);
+        }
+        // The first uncommitted row stands for its transaction.
+        open.extend(uncommitted.into_iter().map(|Span { after, .. }| OpenTransaction {
+            id: format!("{after:?}"),
+            is_writing: true,
+            after: Some(after),
+        }));
         Ok(window.observe(now, open))
     }
 
-    /// Visits the rows of a span in order.
+    /// Returns the blocks that have late rows, with their current tallies.
+    async fn late_blocks(
+        &mut self,
+        blocks: Vec<Block>,
+        settled: Position,
+    ) -> Result<Vec<Block>, ConnectError> {
+        let Some(span) = span_of(&blocks) else { return Ok(blocks) };
+        let mut tallies = vec![Tally::default(); blocks.len()];
+        let count = |RowId { position, .. }| {
+            if let Some(index) = index_of(&blocks, position) {
+                tallies[index].add(position, 1);
+            }
+        };
+        self.scan(span, false, count).await?;
+        let mut late = Vec::new();
+        for (mut block, found) in blocks.into_iter().zip(tallies) {
+            if block.has_late_rows(found, settled) {
+                block.sent = found;
+                late.push(block);
+            }
+        }
+        Ok(late)
+    }
+
+    async fn compare(&mut self, window: &Window, span: Span) -> Result<Search, ConnectError> {
+        let mut search = Search::new(span);
+        self.scan(span, self.rows.compares_values, |row| _ = search.is_late(window, row)).await?;
+        Ok(search)
+    }
+
+    /// Visits the rows of a span in order. Their content is meaningful only if `is_whole`.
     async fn scan(
         &mut self,
         span: Span,
+        is_whole: bool,
         mut visit: impl FnMut(RowId) + Send,
     ) -> Result<(), ConnectError> {
         let rows = self.rows;
         let failed = |error: D::Error| rows.read_error(error);
-        self.connection.select(&rows.select_span::<D>(span, false)).await.map_err(failed)?;
+        self.connection.select(&rows.select_span::<D>(span, is_whole)).await.map_err(failed)?;
         loop {
             let fetched = self.connection.fetch(FETCH_ROWS).await.map_err(failed)?;
             if fetched.is_empty() {

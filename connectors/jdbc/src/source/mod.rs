@@ -2,6 +2,7 @@
 //!
 //! Polling does not see deletes or the intermediate states of a row. The log-based CDC sources do.
 
+mod blocks;
 mod conditions;
 mod config;
 mod connector;

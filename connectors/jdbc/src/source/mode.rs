@@ -10,8 +10,7 @@ use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_common::zone::Zone;
 
 use super::dialect::{Clock, ColumnRole, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
-use super::position::Position;
-use super::window::Span;
+use super::position::{Position, Span};
 use crate::Quotes;
 
 /// The configured timestamp and incrementing columns. If there are none, every poll reads all rows.

@@ -24,6 +24,24 @@ impl Position {
     }
 }
 
+/// The positions after the first, up to and including the second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    pub after: Position,
+    pub last: Position,
+}
+
+impl Span {
+    /// Returns `None` if the span would be empty.
+    pub fn new(after: Position, last: Position) -> Option<Span> {
+        (after < last).then_some(Span { after, last })
+    }
+
+    pub fn contains(self, position: Position) -> bool {
+        self.after < position && position <= self.last
+    }
+}
+
 /// The committed state of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offset {

@@ -12,14 +12,15 @@ use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use super::blocks::{index_of, span_of};
 use super::conditions::Conditions;
 use super::config::{SourceConfig, StartPosition};
 use super::dialect::{Clock, Row, SourceDialect};
 use super::inspection;
-use super::late_rows::Scanner;
-use super::position::{EXACT_NUMERICS, Offset, Position};
+use super::late_rows::{Findings, Scanner};
+use super::position::{EXACT_NUMERICS, Offset, Position, Span};
 use super::rows::{QUERY, Rows, name_of};
-use super::window::{ROWS_MAX, RowId, Search, Span, Window};
+use super::window::{ROWS_MAX, RowId, Search, Window};
 
 /// Backoff after a failed poll.
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);
@@ -169,20 +170,15 @@ impl Reader {
         if !is_bulk && started_at >= *next_search {
             let before = poll.window.offset();
             let mut scanner = Scanner { connection: &mut *poll.connection, rows };
-            let (late, settled) = scanner.search(poll.window).await?;
+            let findings = scanner.search(poll.window).await?;
             *next_search = Instant::now() + SEARCH_PAUSE * started_at.elapsed();
-            if let Some(span) = late {
-                poll.send_late_rows(span).await?;
-            }
-            poll.window.settle(settled);
+            poll.send_late_rows(findings).await?;
             if poll.window.offset() != before {
                 let passed = Some((rows.partition.clone(), poll.offset()));
                 poll.send(Batch { records: Vec::new(), passed }).await;
             }
         }
-        let sent = poll.send_new_rows(clock).await;
-        poll.window.end_read();
-        sent
+        poll.send_new_rows(clock).await
     }
 }
 
@@ -197,11 +193,36 @@ struct Poll<'a, D: SourceDialect> {
 }
 
 impl<D: SourceDialect> Poll<'_, D> {
-    async fn send_late_rows(&mut self, span: Span) -> Result<(), ConnectError> {
+    async fn send_late_rows(&mut self, findings: Findings) -> Result<(), ConnectError> {
+        let Findings { blocks, late, settled } = findings;
+        if let Some(span) = span_of(&blocks) {
+            self.send_span(span, |_, row| index_of(&blocks, row.position).is_some()).await?;
+            self.window.blocks.resent(&blocks);
+        }
+        if let Some(span) = late {
+            let mut search = Search::new(span);
+            let is_late = |window: &mut Window, row| {
+                let is_late = search.is_late(window, row);
+                if is_late {
+                    window.remember(row);
+                }
+                is_late
+            };
+            self.send_span(span, is_late).await?;
+        }
+        self.window.settle(settled);
+        Ok(())
+    }
+
+    /// Sends the rows of a span that `select` accepts.
+    async fn send_span(
+        &mut self,
+        span: Span,
+        mut select: impl FnMut(&mut Window, RowId) -> bool + Send,
+    ) -> Result<(), ConnectError> {
         let rows = self.rows;
         let read_error = |error: D::Error| rows.read_error(error);
         self.connection.select(&rows.select_span::<D>(span, true)).await.map_err(read_error)?;
-        let mut search = Search::new(span);
         loop {
             let fetched = self.fetch().await?;
             if fetched.is_empty() {
@@ -210,8 +231,7 @@ impl<D: SourceDialect> Poll<'_, D> {
             let mut records = Vec::new();
             for row in fetched {
                 let id = rows.id::<D>(&row)?;
-                if span.contains(id.position) && search.is_late(self.window, id) {
-                    self.window.remember(id);
+                if span.contains(id.position) && select(self.window, id) {
                     records.extend(rows.record::<D>(&row)?.map(|record| self.with_offset(record)));
                 }
             }
@@ -228,6 +248,7 @@ impl<D: SourceDialect> Poll<'_, D> {
         // so each record is held until the next row is read. A skipped row has no record.
         let mut waiting: Option<(Option<ConnectRecord>, Position)> = None;
         let mut tied: Vec<RowId> = Vec::new();
+        let mut omitted = 0;
         loop {
             let fetched = self.fetch().await?;
             let is_end = fetched.is_empty();
@@ -237,17 +258,18 @@ impl<D: SourceDialect> Poll<'_, D> {
                 let next = (rows.record::<D>(&row)?, id.position);
                 if let Some((record, position)) = waiting.replace(next) {
                     if id.position > position {
-                        self.window.advance(position, &mut tied);
+                        self.window.advance(position, &mut tied, std::mem::take(&mut omitted));
                     }
                     records.extend(record.map(|record| self.with_offset(record)));
                 }
-                // The window forgets a position that has more rows than it can hold.
-                if tied.len() <= ROWS_MAX {
+                if tied.len() < ROWS_MAX {
                     tied.push(id);
+                } else {
+                    omitted += 1;
                 }
             }
             if is_end && let Some((record, last)) = waiting.take() {
-                self.window.advance(last, &mut tied);
+                self.window.advance(last, &mut tied, omitted);
                 records.extend(record.map(|record| self.with_offset(record)));
             }
             self.send(Batch { records, passed: None }).await;

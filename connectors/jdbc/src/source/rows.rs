@@ -14,9 +14,9 @@ use super::config::SourceConfig;
 use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
 use super::granularity::{EpochFormat, GRANULARITY, dropped_us, has_milliseconds};
 use super::mode::{Mode, ModeColumns};
-use super::position::Position;
+use super::position::{Position, Span};
 use super::tables::TableType;
-use super::window::{RowId, Span, hash};
+use super::window::{RowId, hash};
 use crate::times::{convert_ms, shift_time_of_day};
 use crate::{DatabaseError, Quotes};
 
@@ -38,7 +38,7 @@ pub struct Rows<Form> {
     tolerance: Tolerance,
     epoch_format: Option<EpochFormat>,
     /// Whether rows with the same position are told apart by their values.
-    compares_values: bool,
+    pub compares_values: bool,
 }
 
 impl<Form> Rows<Form> {
@@ -116,10 +116,9 @@ impl<Form> Rows<Form> {
         self.query::<D>(false, &self.mode.condition::<D>(position, limit_us), suffix)
     }
 
-    /// Builds the query for the rows of a span. Unless `is_whole`, it selects only what
-    /// [`id`](Self::id) needs.
+    /// Builds the query for the rows of a span. Unless `is_whole`, it selects only their positions.
     pub fn select_span<D: SourceDialect>(&self, span: Span, is_whole: bool) -> String {
-        self.query::<D>(is_whole || self.compares_values, &self.mode.span_condition::<D>(span), "")
+        self.query::<D>(is_whole, &self.mode.span_condition::<D>(span), "")
     }
 
     fn query<D: SourceDialect>(&self, is_whole: bool, condition: &str, suffix: &str) -> String {

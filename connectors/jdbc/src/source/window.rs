@@ -8,8 +8,8 @@
 //! The offset holds both positions and a digest of the rows between them. If those rows have another
 //! digest after a restart, all of them are sent again.
 //!
-//! A full window forgets its oldest rows. They settle, unless a transaction is known to be writing to
-//! the table. In that case, they are sent again when it ends.
+//! A full window only counts its oldest rows, in [`Blocks`]. The offset includes a block only if a
+//! long transaction holds it, so that a restart does not repeat the initial read of a large table.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::position::{Offset, Position};
+use super::blocks::Blocks;
+use super::position::{Offset, Position, Span};
 
 /// Time for which late rows are expected without any sign of their transaction. It exceeds MySQL's
 /// default lock timeout, during which a statement keeps the time at which it began.
@@ -41,23 +42,6 @@ pub fn hash(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// The positions after the first, up to and including the second.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
-    pub after: Position,
-    pub last: Position,
-}
-
-impl Span {
-    fn new(after: Position, last: Position) -> Option<Span> {
-        (after < last).then_some(Span { after, last })
-    }
-
-    pub fn contains(self, position: Position) -> bool {
-        self.after < position && position <= self.last
-    }
-}
-
 /// A transaction of another session.
 #[derive(Clone, Debug)]
 pub struct OpenTransaction {
@@ -73,9 +57,10 @@ pub struct OpenTransaction {
 pub struct Window {
     /// The last position whose rows have been read.
     head: Position,
-    settled: Position,
-    /// The position after which `rows` is complete. It is not before `settled`.
+    /// The position after which `rows` is complete.
     forgotten: Position,
+    /// The rows up to `forgotten` that have not settled.
+    pub blocks: Blocks,
     /// The rows that have been sent, each with the number of its copies.
     rows: BTreeMap<RowId, u64>,
     /// The sum of the hashes of `rows`.
@@ -86,8 +71,6 @@ pub struct Window {
     aged: Position,
     /// The open transactions, each with the position after which its rows are.
     transactions: BTreeMap<String, Position>,
-    /// Whether a transaction that writes to the table has been open for two observations.
-    is_held: bool,
 }
 
 impl Window {
@@ -95,14 +78,13 @@ impl Window {
     pub fn new(head: Position, settled: Position) -> Window {
         Window {
             head,
-            settled,
             forgotten: settled,
+            blocks: Blocks::default(),
             rows: BTreeMap::new(),
             digest: 0,
             heads: VecDeque::new(),
             aged: settled,
             transactions: BTreeMap::new(),
-            is_held: false,
         }
     }
 
@@ -110,9 +92,15 @@ impl Window {
         self.head
     }
 
+    /// Returns the last position that was older than [`GRACE`] at the last observation.
+    pub fn aged(&self) -> Position {
+        self.aged
+    }
+
     /// Returns the state from which a restarted task continues.
     pub fn offset(&self) -> Offset {
-        let unsettled = (self.settled < self.head).then_some((self.settled, self.digest));
+        let settled = self.blocks.held_after().unwrap_or(self.forgotten);
+        let unsettled = (settled < self.head).then_some((settled, self.digest));
         Offset { position: self.head, unsettled }
     }
 
@@ -121,19 +109,16 @@ impl Window {
         Span::new(self.forgotten, self.head)
     }
 
-    /// Returns the span that has been forgotten without settling, unless it is empty.
-    pub fn overflow(&self) -> Option<Span> {
-        Span::new(self.settled, self.forgotten)
-    }
-
-    /// Moves the head to the next position, and takes all rows that have that position.
-    pub fn advance(&mut self, position: Position, rows: &mut Vec<RowId>) {
+    /// Moves the head to the next position, and takes the rows that have that position. `omitted`
+    /// counts those beyond [`ROWS_MAX`].
+    pub fn advance(&mut self, position: Position, rows: &mut Vec<RowId>, omitted: u64) {
         self.head = position;
-        if self.settled == self.forgotten && position.follows(self.settled) {
-            self.settle(position);
+        if position.follows(self.forgotten) {
+            self.forgotten = position;
         }
-        if rows.len() > ROWS_MAX {
-            self.forget(position);
+        if omitted > 0 {
+            self.evict(position);
+            self.blocks.count(position, omitted);
         }
         for row in rows.drain(..) {
             self.remember(row);
@@ -142,11 +127,8 @@ impl Window {
 
     /// Records that a row has been sent.
     pub fn remember(&mut self, row: RowId) {
-        // A position cannot settle while more of its rows may follow.
-        if !self.is_held && self.forgotten < row.position {
-            self.settled = self.forgotten;
-        }
         if row.position <= self.forgotten {
+            self.blocks.count(row.position, 1);
             return;
         }
         *self.rows.entry(row).or_default() += 1;
@@ -154,7 +136,7 @@ impl Window {
         if self.rows.len() > ROWS_MAX
             && let Some((oldest, _)) = self.rows.first_key_value()
         {
-            self.forget(oldest.position);
+            self.evict(oldest.position);
         }
     }
 
@@ -162,7 +144,8 @@ impl Window {
     /// that search has sent the late rows.
     pub fn observe(&mut self, now: Instant, open: Vec<OpenTransaction>) -> Position {
         let earlier = std::mem::take(&mut self.transactions);
-        self.is_held = open.iter().any(|open| open.is_writing && earlier.contains_key(&open.id));
+        let writing = open.iter().filter(|open| open.is_writing);
+        self.blocks.hold(writing.filter_map(|open| earlier.get(&open.id).copied()).min());
         for OpenTransaction { id, after, .. } in open {
             let after = earlier.get(&id).copied().or(after).unwrap_or(self.aged);
             self.transactions.insert(id, after);
@@ -177,46 +160,36 @@ impl Window {
         self.transactions.values().copied().fold(self.aged, Position::min)
     }
 
-    /// Makes the next search send the forgotten rows again, if their transaction has ended.
-    pub fn reopen(&mut self) {
-        if !self.is_held {
-            self.forgotten = self.settled;
-        }
-    }
-
-    /// Lets the forgotten rows settle after a complete read, unless a transaction holds them.
-    pub fn end_read(&mut self) {
-        if !self.is_held {
-            self.settled = self.forgotten;
-        }
-    }
-
     /// Stops looking for rows up to a position, and for the consecutive IDs that follow it.
     pub fn settle(&mut self, position: Position) {
-        if self.is_held && self.overflow().is_some() {
-            return;
-        }
-        self.forget(position);
-        while let Some(next) = self.rows.first_key_value().map(|(row, _)| row.position)
-            && next.follows(self.forgotten)
+        self.blocks.settle(position);
+        self.forgotten = self.forgotten.max(position);
+        while let Some((&row, _)) = self.rows.first_key_value()
+            && (row.position <= self.forgotten || row.position.follows(self.forgotten))
         {
-            self.forget(next);
-        }
-        self.settled = self.forgotten;
-    }
-
-    fn forget(&mut self, last: Position) {
-        self.forgotten = self.forgotten.max(last);
-        while let Some(entry) = self.rows.first_entry().filter(|row| row.key().position <= last) {
-            let (row, copies) = entry.remove_entry();
-            self.digest = self.digest.wrapping_sub(hash(&row).wrapping_mul(copies));
+            self.forgotten = self.forgotten.max(row.position);
+            self.remove(row);
         }
     }
 
-    /// Forgets all copies of a row, so that the next search sends them again.
-    pub fn remove(&mut self, row: RowId) {
+    /// Forgets all copies of a row, and returns their number.
+    pub fn remove(&mut self, row: RowId) -> u64 {
         let copies = self.rows.remove(&row).unwrap_or(0);
         self.digest = self.digest.wrapping_sub(hash(&row).wrapping_mul(copies));
+        copies
+    }
+
+    /// Moves the rows up to a position into a block.
+    fn evict(&mut self, last: Position) {
+        let Some(span) = Span::new(self.forgotten, last) else { return };
+        self.blocks.extend(span);
+        self.forgotten = last;
+        while let Some((&row, _)) = self.rows.first_key_value()
+            && row.position <= last
+        {
+            let copies = self.remove(row);
+            self.blocks.count(row.position, copies);
+        }
     }
 }
 
@@ -264,6 +237,7 @@ impl Search {
 
 #[cfg(test)]
 mod tests {
+    use super::super::blocks::Tally;
     use super::*;
 
     fn id(number: i64) -> Position {
@@ -276,9 +250,8 @@ mod tests {
 
     fn read(window: &mut Window, numbers: impl IntoIterator<Item = i64>) {
         for number in numbers {
-            window.advance(id(number), &mut vec![row(number)]);
+            window.advance(id(number), &mut vec![row(number)], 0);
         }
-        window.end_read();
     }
 
     fn open(id: &str, is_writing: bool) -> Vec<OpenTransaction> {
@@ -311,17 +284,30 @@ mod tests {
     }
 
     #[test]
-    fn a_full_window_is_read_again_only_after_a_transaction_that_writes_to_the_table() {
+    fn a_full_window_counts_its_oldest_rows_and_a_long_writer_holds_them() {
         for is_writing in [false, true] {
             let mut window = Window::new(id(0), id(0));
             for _ in 0..2 {
                 window.observe(Instant::now(), open("long", is_writing));
             }
-            read(&mut window, (1..).map(|n| 2 * n).take(ROWS_MAX + 5));
+            read(&mut window, (1..).map(|n| 2 * n).take(ROWS_MAX + 3));
             assert_eq!(window.rows.len(), ROWS_MAX);
-            window.observe(Instant::now(), Vec::new());
-            window.reopen();
-            assert_eq!(window.remembered().unwrap().after, id(if is_writing { 0 } else { 10 }));
+            assert_eq!(window.offset().unsettled.unwrap().0, id(if is_writing { 0 } else { 6 }));
+
+            let [block] = window.blocks.to_vec()[..] else { panic!("expected one block") };
+            let has_late_rows = |numbers: &[i64], settled| {
+                let mut found = Tally::default();
+                for &number in numbers {
+                    found.add(id(number), 1);
+                }
+                block.has_late_rows(found, id(settled))
+            };
+            assert!(!has_late_rows(&[2, 4, 6], 6));
+            assert!(has_late_rows(&[2, 3, 4, 6], 0));
+            assert!(!has_late_rows(&[3, 6], 0));
+            assert_eq!(has_late_rows(&[3, 6], 6), is_writing);
+            window.settle(id(6));
+            assert_eq!(window.offset().unsettled.unwrap().0, id(6));
         }
     }
 }

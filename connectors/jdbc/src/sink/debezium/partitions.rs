@@ -48,11 +48,6 @@ impl Partitions {
         )))
     }
 
-    /// Returns the assigned topics, once for each partition.
-    pub fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.0.keys().map(|partition| &partition.topic)
-    }
-
     /// Returns whether the previous record in a record's partition is a delete event, or `None` if
     /// the task has not received that record.
     pub fn follows_delete(&self, batch: Batch<'_>, index: usize) -> Option<bool> {
