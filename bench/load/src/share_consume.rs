@@ -217,7 +217,7 @@ impl Member<'_> {
             group_id: Some(self.run.options.group.clone()),
             member_id: Some(self.id.clone()),
             share_session_epoch: epoch,
-            topics: Vec::from_iter(Some(topic).filter(|_| !unacknowledged.is_empty())),
+            topics: Vec::from_iter((!unacknowledged.is_empty()).then_some(topic)),
             ..ShareAcknowledgeRequest::default()
         };
         let response = self.peer.call(&request, VERSION)?;

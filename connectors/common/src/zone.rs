@@ -99,8 +99,9 @@ impl Zone {
     /// first.
     pub fn next_multiple_ms(&self, now_ms: i64, period_ms: i64) -> i64 {
         let day = || {
-            let today =
-                Timestamp::from_millisecond(now_ms)?.to_zoned(self.0.clone()).start_of_day()?;
+            let today = Timestamp::from_millisecond(now_ms)?
+                .to_zoned_datetime(self.0.clone())
+                .start_of_day()?;
             let tomorrow = today.tomorrow()?.start_of_day()?;
             Ok::<_, jiff::Error>((
                 today.timestamp().as_millisecond(),

@@ -53,7 +53,7 @@ mod tests {
         for bytes in [8, 500, 16, 512, 600, 24].repeat(10) {
             let mut drawn = vec![0; bytes];
             OsRandom.fill(&mut drawn);
-            for piece in drawn.chunks_exact(8) {
+            for piece in drawn.as_chunks::<8>().0 {
                 assert!(seen.insert(piece.to_vec()), "{piece:?} was repeated");
             }
         }

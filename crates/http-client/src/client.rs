@@ -137,7 +137,7 @@ impl HttpClient {
         mut connection: Connection,
         server: &Server,
         request: Request<Full<Bytes>>,
-    ) -> Result<Response<OpenBody>, TrySendError<Request<Full<Bytes>>>> {
+    ) -> Result<Response<OpenBody>, Box<TrySendError<Request<Full<Bytes>>>>> {
         let response = connection.sender.try_send_request(request).await?;
         let server = server.clone();
         let idle = Arc::clone(&self.idle);

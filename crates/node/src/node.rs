@@ -370,7 +370,6 @@ impl Node {
 
     /// Resolves when the cluster has decommissioned the node. The caller then stops the node and
     /// exits successfully.
-    #[must_use]
     pub fn decommissioned(&self) -> BoxFuture<'static, ()> {
         let audit = self.audit.as_ref().map(|audit| audit.handed_over(&self.metadata.quorum));
         Box::pin(self.departure.clone().wait(async {

@@ -301,7 +301,7 @@ fn id_header<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a [u8]> {
 
 /// The answers for a batch's most recent schemas. A batch usually has only one schema, so most
 /// records cost one comparison instead of an access to the shared cache.
-struct Memo<K>(SmallVec<[(K, Result<Fact, Problem>); 1]>);
+struct Memo<K>(SmallVec<(K, Result<Fact, Problem>), 1>);
 
 impl<K: PartialEq> Memo<K> {
     fn new() -> Self {

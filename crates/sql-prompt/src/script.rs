@@ -78,7 +78,7 @@ pub(crate) fn script_file(statement: &str) -> Option<&str> {
     let mut rest = statement;
     for word in ["run", "script"] {
         let (first, remainder) = rest.split_once(char::is_whitespace)?;
-        rest = Some(remainder.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
+        rest = first.eq_ignore_ascii_case(word).then(|| remainder.trim_start())?;
     }
     let quoted = rest.strip_prefix('\'').and_then(|rest| rest.split_once('\''));
     match quoted {

@@ -116,7 +116,7 @@ fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
     let cause = || Json::Array(Vec::new());
     let (kind, name, detail) = match &error.raw_value {
         Some(bytes) => {
-            let record = Some(STANDARD.encode(bytes)).filter(|_| includes_rows);
+            let record = includes_rows.then(|| STANDARD.encode(bytes));
             let detail = object([
                 ("target", text("value")),
                 ("errorMessage", text(&error.message)),

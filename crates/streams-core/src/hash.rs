@@ -8,14 +8,13 @@ const C2: i64 = 0x4cf5_ad43_2745_937f;
 pub(crate) fn murmur3(data: &[u8]) -> [i64; 2] {
     let mut h1 = SEED;
     let mut h2 = SEED;
-    let mut blocks = data.chunks_exact(16);
-    for block in &mut blocks {
+    let (blocks, rest) = data.as_chunks::<16>();
+    for block in blocks {
         h1 ^= mix(word(&block[..8]), C1, 31, C2);
         h1 = h1.rotate_left(27).wrapping_add(h2).wrapping_mul(5).wrapping_add(0x52dc_e729);
         h2 ^= mix(word(&block[8..]), C2, 33, C1);
         h2 = h2.rotate_left(31).wrapping_add(h1).wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
-    let rest = blocks.remainder();
     if rest.len() > 8 {
         h2 ^= mix(word(&rest[8..]), C2, 33, C1);
     }

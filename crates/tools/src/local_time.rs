@@ -19,7 +19,7 @@ pub(crate) fn log_timestamp(ms: i64) -> String {
 
 fn format_in_zone(ms: i64, zone: TimeZone, format: &str) -> String {
     let timestamp = Timestamp::from_millisecond(ms).unwrap_or_default();
-    timestamp.to_zoned(zone).strftime(format).to_string()
+    timestamp.to_zoned_datetime(zone).strftime(format).to_string()
 }
 
 fn local_zone() -> TimeZone {

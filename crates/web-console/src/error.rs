@@ -1,7 +1,7 @@
 //! User-facing errors, each with Kafka's error name, a one-sentence message and a hint.
 
 use axum::http::StatusCode;
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 use ottla_audit::{Outcome, Status};
 use ottla_client::{ApiError, Error, ErrorCode, ErrorKind};
 use ottla_cluster_view::queues::redrive::RedriveError;
@@ -165,9 +165,9 @@ impl From<ServiceError> for PageError {
     }
 }
 
-impl Render for PageError {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for PageError {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             div.alert role="alert" {
                 p {
                     @if let Some(code) = self.code { b { (code.name()) } " " }
@@ -175,7 +175,7 @@ impl Render for PageError {
                 }
                 @if let Some(hint) = &self.hint { p.soft { (hint) } }
             }
-        }
+        });
     }
 }
 

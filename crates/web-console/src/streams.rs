@@ -15,7 +15,7 @@ use axum::response::IntoResponse as _;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
-use maud::{Markup, Render as _};
+use maud::{Html, ToHtml as _};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -49,11 +49,11 @@ pub(crate) struct ChunkSender {
 /// A change that the script makes to the element with the given ID.
 pub(crate) enum Edit {
     /// Replaces its content.
-    Fill(&'static str, Markup),
+    Fill(&'static str, Html),
     /// Appends children, dropping the first children if there are more than 1,000.
-    Append(&'static str, Markup),
+    Append(&'static str, Html),
     /// Prepends children, dropping the last children if there are more than 1,000.
-    Prepend(&'static str, Markup),
+    Prepend(&'static str, Html),
 }
 
 impl ChunkSender {
@@ -96,7 +96,7 @@ impl RequestContext {
                     let _ = sender.chunks.try_send(Ok(Bytes::from_static(b":\n\n")));
                 };
                 if let Err(error) = outcome {
-                    sender.edit(vec![Edit::Fill(ALERTS, error.render())], None).await;
+                    sender.edit(vec![Edit::Fill(ALERTS, error.to_html())], None).await;
                 }
                 sender.send("event: end\ndata:\n\n").await;
                 Ok(())

@@ -6,14 +6,12 @@ const MULTIPLIER: u32 = 0x5bd1_e995;
 /// Returns the hash of a key as a signed integer, as in Java.
 pub fn murmur2(key: &[u8]) -> i32 {
     let mut hash = SEED ^ key.len() as u32;
-    let mut words = key.chunks_exact(4);
-    for word in &mut words {
-        let word = u32::from_le_bytes(word.try_into().expect("chunks are four bytes long"));
-        let word = word.wrapping_mul(MULTIPLIER);
+    let (words, tail) = key.as_chunks();
+    for word in words {
+        let word = u32::from_le_bytes(*word).wrapping_mul(MULTIPLIER);
         let word = (word ^ (word >> 24)).wrapping_mul(MULTIPLIER);
         hash = hash.wrapping_mul(MULTIPLIER) ^ word;
     }
-    let tail = words.remainder();
     if !tail.is_empty() {
         for (index, &byte) in tail.iter().enumerate() {
             hash ^= u32::from(byte) << (8 * index);

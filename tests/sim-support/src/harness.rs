@@ -218,8 +218,8 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
     /// Returns a new machine loaded from the log.
     pub fn loaded(&mut self) -> Runner<S::Machine> {
         let (base, read) = &mut self.base;
-        for offset in *read..self.committed {
-            base.apply(offset as i64, &self.log[offset]);
+        for (offset, record) in self.log[..self.committed].iter().enumerate().skip(*read) {
+            base.apply(offset as i64, record);
         }
         *read = self.committed.max(*read);
         let mut runner = Runner::new(base.clone(), PARKED_MAX);

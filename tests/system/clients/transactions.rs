@@ -265,7 +265,7 @@ async fn transactions_that_time_out_can_not_be_committed() {
         assert_eq!(error.code(), Some(ErrorCode::InvalidProducerEpoch), "{version}");
         let aborted = writes.abort_transaction().await;
         let code = aborted.as_ref().err().and_then(Error::code);
-        let expected = Some(ErrorCode::ProducerFenced).filter(|_| version < 2);
+        let expected = (version < 2).then_some(ErrorCode::ProducerFenced);
         assert_eq!(code, expected, "{version}: {aborted:?}");
         assert_eq!(writes.begin_transaction().is_ok(), version == 2);
     }

@@ -45,7 +45,7 @@ pub(super) struct Step {
 pub(super) struct Cell {
     pub broker: usize,
     /// The most recent arrivals are near the end.
-    pub partitions: SmallVec<[usize; 2]>,
+    pub partitions: SmallVec<usize, 2>,
 }
 
 /// The slots of all partitions.

@@ -3,21 +3,21 @@
 use std::iter::successors;
 use std::ops::{BitAnd, SubAssign};
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 const WORD_BITS: usize = 64;
 
 /// A set of brokers. Sets that are combined must be for the same number of brokers.
 #[derive(Clone, Debug)]
-pub(super) struct BrokerSet(SmallVec<[u64; 4]>);
+pub(super) struct BrokerSet(SmallVec<u64, 4>);
 
 impl BrokerSet {
     pub fn empty(broker_count: usize) -> Self {
-        Self(smallvec![0; broker_count.div_ceil(WORD_BITS)])
+        Self(std::iter::repeat_n(0, broker_count.div_ceil(WORD_BITS)).collect())
     }
 
     pub fn full(broker_count: usize) -> Self {
-        let mut set = Self(smallvec![u64::MAX; broker_count / WORD_BITS]);
+        let mut set = Self(std::iter::repeat_n(u64::MAX, broker_count / WORD_BITS).collect());
         if !broker_count.is_multiple_of(WORD_BITS) {
             set.0.push((1 << (broker_count % WORD_BITS)) - 1);
         }
@@ -61,7 +61,7 @@ impl BitAnd for &BrokerSet {
     type Output = BrokerSet;
 
     fn bitand(self, other: Self) -> BrokerSet {
-        let mut set = BrokerSet(SmallVec::from_slice(&self.0));
+        let mut set = BrokerSet(SmallVec::from(self.0.as_slice()));
         set.0.iter_mut().zip(&other.0).for_each(|(word, other)| *word &= other);
         set
     }

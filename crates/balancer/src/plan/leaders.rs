@@ -225,7 +225,7 @@ impl Assignment<LeaderRules> {
 }
 
 /// Returns a partition's replicas with each remaining replica in its original position.
-fn ordered(Slots { original, current }: Slots<'_>) -> SmallVec<[usize; 4]> {
+fn ordered(Slots { original, current }: Slots<'_>) -> SmallVec<usize, 4> {
     let mut added = current.iter().copied().filter(|broker| !original.contains(broker));
     let replica = |broker: &usize| {
         if current.contains(broker) {

@@ -377,7 +377,7 @@ impl Cluster {
             while let Some(result) = tasks.join_next().await {
                 let Ok(Ok((response, _))) = result else { continue };
                 let is_good = response.error_code == 0 && !response.brokers.is_empty();
-                responses.extend(Some(response).filter(|_| is_good));
+                responses.extend(is_good.then_some(response));
                 if responses.len() > extra_brokers.len() / 2 {
                     break;
                 }

@@ -90,7 +90,7 @@ impl Statistics {
             window.latency_total as f64 / window.count as f64,
             window.latency_max as f64,
         );
-        Some(line).filter(|_| !self.is_silent)
+        (!self.is_silent).then_some(line)
     }
 
     /// Returns the final summary line.

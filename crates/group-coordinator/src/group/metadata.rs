@@ -173,7 +173,7 @@ impl Metadata {
         let topic = self.image.topics.by_name(name)?;
         let mut bytes = vec![HASH_MAGIC];
         // Each half is a Java long, hashed in little-endian order.
-        for half in topic.id.as_bytes().chunks_exact(8) {
+        for half in topic.id.as_bytes().as_chunks::<8>().0 {
             bytes.extend(half.iter().rev());
         }
         write_text(&mut bytes, name);

@@ -199,7 +199,7 @@ impl PartitionQueue {
         let is_complete = self.retries.is_empty() && self.in_flight.is_empty();
         if self.problem == Some(SequenceProblem::Unresolved) && is_complete {
             // If the broker accepted a later sequence number, it must have the failed batch too.
-            self.problem = Some(SequenceProblem::Gap).filter(|_| !self.sequences.is_complete());
+            self.problem = (!self.sequences.is_complete()).then_some(SequenceProblem::Gap);
         }
         self.problem == Some(SequenceProblem::Gap) && !self.sequences.is_stale(identity)
     }

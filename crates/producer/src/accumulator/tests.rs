@@ -37,7 +37,7 @@ fn drain(
     now: Millis,
     identity: Option<ProducerIdentity>,
 ) -> DrainResult {
-    let leader = |key: &TopicPartition| Some(key.partition % 2).filter(|_| key.partition < 10);
+    let leader = |key: &TopicPartition| (key.partition < 10).then_some(key.partition % 2);
     accumulator.drain(now, &drain_context(&leader, identity))
 }
 

@@ -85,7 +85,7 @@ fn coordinator_error(result: &Result<CoordinatorResponse, Error>) -> Option<Erro
     match result {
         Err(error) => {
             let stays = error.code().is_some_and(|code| !is_coordinator_error(code));
-            Some(error.clone()).filter(|_| !stays)
+            (!stays).then(|| error.clone())
         }
         Ok(
             CoordinatorResponse::Partitions(results)

@@ -157,7 +157,7 @@ mod tests {
         let met = AtomicUsize::new(0);
         let work = |left: &AtomicUsize| {
             while left
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+                .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
                 .is_ok()
             {
                 let mut present = present.lock();

@@ -11,7 +11,6 @@ mod tests;
 use ottla_registry::decoding::{Budget, VALUE_BYTES};
 use ottla_registry::framing::read_number;
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint};
-use smallvec::SmallVec;
 
 use super::{Checked, Mismatch, Steps, check_utf8, take};
 
@@ -144,7 +143,8 @@ impl Walk<'_> {
         }
         self.steps.spend(message.required.len())?;
         self.decoded_bytes += message.empty_bytes;
-        let mut is_present = SmallVec::<[bool; 32]>::from_elem(false, message.required.len());
+        let mut is_present: smallvec::SmallVec<bool, 32> =
+            std::iter::repeat_n(false, message.required.len()).collect();
         while !rest.is_empty() || group.is_some() {
             let key = decode_key(rest);
             let (number, wire_type) =

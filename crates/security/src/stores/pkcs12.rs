@@ -168,11 +168,7 @@ impl Attributes {
             let Some(value) = value else { continue };
             match kind.as_str() {
                 FRIENDLY_NAME => {
-                    let units = value
-                        .content
-                        .chunks_exact(2)
-                        .map(|unit| u16::from_be_bytes([unit[0], unit[1]]));
-                    read.name = Some(String::from_utf16_lossy(&units.collect::<Vec<_>>()));
+                    read.name = Some(String::from_utf16be_lossy(value.content));
                 }
                 LOCAL_KEY_ID => read.key_id = Some(value.content.to_vec()),
                 TRUSTED => read.is_trusted = true,

@@ -75,7 +75,7 @@ impl PlacementCheck {
         reporter: Option<ErrorReporter>,
     ) -> Infallible {
         let Some(config) = config.filter(|_| !self.joins.is_empty()) else {
-            return std::future::pending().await;
+            std::future::pending().await
         };
         let mut samples = BTreeMap::new();
         let mut positions = Offsets::new();

@@ -244,7 +244,7 @@ impl Cache {
         self.clock += 1;
         self.latest = Some(index);
         let entry = &mut self.entries[index];
-        entry.key = StoreKey::from_slice(key);
+        entry.key = StoreKey::from(key);
         entry.hash = hash;
         entry.last_used = self.clock;
         self.indexes.insert_unique(hash, index, |index| self.entries[*index].hash);
@@ -358,7 +358,7 @@ impl Cache {
             let index = self.dirty.first;
             let write = self.mark_clean(index);
             let Entry { key, value, .. } = &self.entries[index];
-            rows.push(DirtyRow { key: StoreKey::from_slice(key), value: value.clone(), write });
+            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write });
         }
         rows
     }
@@ -388,11 +388,7 @@ impl Cache {
         let mut rows = Vec::new();
         if let Some(write) = self.mark_clean(index) {
             let Entry { key, value, .. } = &self.entries[index];
-            rows.push(DirtyRow {
-                key: StoreKey::from_slice(key),
-                value: value.clone(),
-                write: Some(write),
-            });
+            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write: Some(write) });
             rows.append(&mut self.take_dirty());
         }
         let Entry { hash, last_used, .. } = self.entries[index];

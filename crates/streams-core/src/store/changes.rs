@@ -51,7 +51,7 @@ impl Changes {
         let index = self.rows.len();
         let hasher = &self.hasher;
         update_order(&mut self.ordered, key, index, false, value.is_some());
-        self.rows.push((StoreKey::from_slice(key), value));
+        self.rows.push((StoreKey::from(key), value));
         self.indexes.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
         None
     }

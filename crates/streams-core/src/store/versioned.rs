@@ -109,7 +109,7 @@ impl Rows {
                 obsolete.push(store_key.clone());
             } else if version_timestamp(&store_key) <= oldest {
                 is_covered = true;
-                tombstone = Some(store_key.clone()).filter(|_| value[0] == 0);
+                tombstone = (value[0] == 0).then(|| store_key.clone());
             }
             last = store_key;
         }

@@ -57,8 +57,7 @@ impl Worker<'_> {
         }
         let is_idle = self.shared.tasks.lock().are_idle();
         let has_reached_ends = self.has_reached_end_offsets();
-        let idle_since =
-            Some(self.backlog.idle_since.unwrap_or_else(Instant::now)).filter(|_| is_idle);
+        let idle_since = is_idle.then(|| self.backlog.idle_since.unwrap_or_else(Instant::now));
         let has_repartition_topics =
             self.subtopologies.iter().any(|subtopology| !subtopology.repartitions.is_empty());
         let is_quiet = idle_since

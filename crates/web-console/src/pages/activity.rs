@@ -1,6 +1,6 @@
 //! `/activity`: changes, denied requests and failed logins on all brokers, newest first.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_audit::TOPIC;
 use ottla_client::admin::ResourceType;
 use ottla_client::cluster::{MetadataImage, Topics};
@@ -42,11 +42,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 }
 
 /// Renders the audit log if it can be read, and otherwise the events in the brokers' memory.
-async fn events(
-    context: &RequestContext,
-    image: &MetadataImage,
-    kind: Option<EventKind>,
-) -> Markup {
+async fn events(context: &RequestContext, image: &MetadataImage, kind: Option<EventKind>) -> Html {
     // Both query every broker, so an unresponsive broker delays the page only once.
     let (audited, in_memory) =
         tokio::join!(audit_log(context.admin(), image), activity(context.admin(), image));
@@ -78,7 +74,7 @@ async fn events(
     }
 }
 
-fn list(context: &RequestContext, mut entries: Vec<Entry>, kind: Option<EventKind>) -> Markup {
+fn list(context: &RequestContext, mut entries: Vec<Entry>, kind: Option<EventKind>) -> Html {
     entries.retain(|Entry { event, outcome, .. }| {
         let Event { principal, address, .. } = event;
         let text = format!(
@@ -103,7 +99,7 @@ fn list(context: &RequestContext, mut entries: Vec<Entry>, kind: Option<EventKin
 
 /// Renders a warning for each broker that returned no events, or a single message that covers all
 /// brokers.
-fn broker_warnings(reported: &Activity) -> Markup {
+fn broker_warnings(reported: &Activity) -> Html {
     let have = |requested: &ReportError| {
         reported.failed_brokers.iter().any(|(_, untold)| untold == requested)
     };
@@ -119,7 +115,7 @@ fn broker_warnings(reported: &Activity) -> Markup {
     }
 }
 
-fn row(context: &RequestContext, entry: &Entry) -> Markup {
+fn row(context: &RequestContext, entry: &Entry) -> Html {
     let Entry { node_id, event, outcome } = entry;
     let command = allow_acl_arguments(event).map(|arguments| {
         context.command("acls", &arguments.iter().map(String::as_str).collect::<Vec<_>>())

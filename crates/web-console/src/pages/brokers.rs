@@ -8,7 +8,7 @@ mod plans;
 mod quorum;
 mod reassignments;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::moves::{Broker, BrokerState};
 
@@ -42,14 +42,14 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
     }
 }
 
-fn tab_bar(context: &RequestContext, current: &str) -> Markup {
+fn tab_bar(context: &RequestContext, current: &str) -> Html {
     let urls = context.urls();
     let links = [(BROKERS_TAB, urls.page(&["brokers"])), (BALANCING_TAB, urls.balancing())];
     tabs("Cluster", &links, current)
 }
 
 /// Renders a broker's state as a short label.
-fn state(broker: &Broker) -> Markup {
+fn state(broker: &Broker) -> Html {
     let is_silent = broker.request_error.as_ref().is_some_and(|error| error.code().is_none());
     html! {
         @match broker.state {

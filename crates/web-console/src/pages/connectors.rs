@@ -3,7 +3,7 @@
 mod configuration;
 mod connector;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::connect::{
     self, Connector, ConnectorAction, FAILED, PAUSED, RUNNING, STOPPED,
@@ -110,7 +110,7 @@ async fn has_state(service: &Service, name: &str, state: Option<&str>) -> bool {
     connect::connector(service, name).await.ok().as_ref().map(Connector::state) == state
 }
 
-async fn list(context: &RequestContext, all: &[Connector]) -> Markup {
+async fn list(context: &RequestContext, all: &[Connector]) -> Html {
     let mut connectors: Vec<_> =
         all.iter().filter(|item| context.passes_filter(&item.name)).collect();
     connectors.sort_by_key(|connector| {

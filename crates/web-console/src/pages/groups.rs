@@ -9,7 +9,7 @@ mod rebalances;
 use std::cmp::Reverse;
 
 use futures_util::FutureExt as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize, rate};
 use ottla_cluster_view::groups::{self, Group, GroupKind, Groups, Trend};
 use ottla_cluster_view::queues::config_resource;
@@ -95,7 +95,7 @@ async fn find(context: &RequestContext, id: &str) -> Result<Group, PageError> {
 }
 
 /// Renders all groups, or only the groups that consume `topic`, with their lag in that topic.
-pub(super) async fn list(context: &RequestContext, topic: Option<&str>) -> Markup {
+pub(super) async fn list(context: &RequestContext, topic: Option<&str>) -> Html {
     let part = async {
         let found = match topic {
             Some(topic) => groups::for_topic(context.admin(), topic).await?,
@@ -110,7 +110,7 @@ pub(super) async fn list(context: &RequestContext, topic: Option<&str>) -> Marku
     }
 }
 
-fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Markup {
+fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Html {
     let (category, _) = Category::requested(context);
     let mut groups: Vec<&Group> =
         found.groups.iter().filter(|group| topic.is_some() || category.contains(group)).collect();
@@ -141,7 +141,7 @@ fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Mark
     }
 }
 
-fn no_groups(context: &RequestContext, category: Category, topic: Option<&str>) -> Markup {
+fn no_groups(context: &RequestContext, category: Category, topic: Option<&str>) -> Html {
     let arguments = ["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"];
     html! {
         @match category {
@@ -159,7 +159,7 @@ fn no_groups(context: &RequestContext, category: Category, topic: Option<&str>) 
     }
 }
 
-fn row(context: &RequestContext, group: &Group) -> Markup {
+fn row(context: &RequestContext, group: &Group) -> Html {
     html! {
         tr {
             td.name {
@@ -185,7 +185,7 @@ fn row(context: &RequestContext, group: &Group) -> Markup {
 }
 
 /// Renders a group's lag, marked as a lower bound if some partitions are unknown.
-fn lag(group: &Group) -> Markup {
+fn lag(group: &Group) -> Html {
     let unknown = group.unknown_lags();
     html! {
         @match group.lag() {
@@ -197,7 +197,7 @@ fn lag(group: &Group) -> Markup {
     }
 }
 
-fn trend(trend: Option<Trend>) -> Markup {
+fn trend(trend: Option<Trend>) -> Html {
     html! {
         @match trend {
             Some(Trend::FallingBehind(growth)) => { span.warn { "falling behind by " (rate(growth)) "/s" } }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::logins::{Mechanism, PendingLogin};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
@@ -146,7 +146,7 @@ pub(crate) fn log_out(context: &RequestContext) -> Response {
 
 /// Renders the login form for a service with separate user accounts. The cluster password is never
 /// sent to such a service.
-pub(crate) fn service_form(context: &RequestContext, kind: ServiceKind) -> Markup {
+pub(crate) fn service_form(context: &RequestContext, kind: ServiceKind) -> Html {
     let fields = html! {
         input type="hidden" name="service" value=(kind.name());
         (credential_fields(context.text("user")))
@@ -285,7 +285,7 @@ fn invalid_token() -> PageError {
     PageError::new(StatusCode::OK, "The token is wrong, or has expired.")
 }
 
-fn credential_fields(user: &str) -> Markup {
+fn credential_fields(user: &str) -> Html {
     html! {
         label.field { span { "User" } input name="user" value=(user) autocomplete="username" autocapitalize="none" required; }
         label.field { span { "Password" } input type="password" name="password" autocomplete="current-password" required; }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::text::visible;
 use ottla_mirror::protocol::{Freshness, MirrorListing, PartitionStatus, State};
@@ -25,7 +25,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     })
 }
 
-async fn list(context: &RequestContext) -> Result<Markup, PageError> {
+async fn list(context: &RequestContext) -> Result<Html, PageError> {
     let client = MirrorClient::new(context.admin().cluster().clone());
     let mirrors = match client.list().await {
         Err(Error::Unsupported) => {
@@ -46,7 +46,7 @@ async fn list(context: &RequestContext) -> Result<Markup, PageError> {
     })
 }
 
-fn summary(mirror: &MirrorListing, partitions: &[PartitionStatus]) -> Markup {
+fn summary(mirror: &MirrorListing, partitions: &[PartitionStatus]) -> Html {
     let own = || partitions.iter().filter(|row| row.mirror == mirror.name);
     let lag = own().filter_map(PartitionStatus::lag).reduce(i64::saturating_add);
     let failed = own().filter(|row| row.state == State::Failed).count();
@@ -62,7 +62,7 @@ fn summary(mirror: &MirrorListing, partitions: &[PartitionStatus]) -> Markup {
     }
 }
 
-fn partition_table(context: &RequestContext, mut partitions: Vec<PartitionStatus>) -> Markup {
+fn partition_table(context: &RequestContext, mut partitions: Vec<PartitionStatus>) -> Html {
     partitions
         .retain(|row| context.passes_filter(&row.mirror) || context.passes_filter(&row.topic));
     if partitions.is_empty() {

@@ -4,7 +4,7 @@ mod findings;
 mod traffic;
 
 use futures_util::future::join3;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::balancing::Balancing;
@@ -33,7 +33,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     context.page("Overview", html! { div #overview data-refresh=(REFRESH_SECONDS) { (part) } })
 }
 
-async fn overview(context: &RequestContext) -> Result<Markup, PageError> {
+async fn overview(context: &RequestContext) -> Result<Html, PageError> {
     let (health, balancer, outage) =
         join3(check_health(context), fetch_balancing(context), registry_outage(context)).await;
     let mut health = health?;

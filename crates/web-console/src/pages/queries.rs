@@ -7,7 +7,7 @@ mod query;
 mod views;
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::ServiceKind;
 use ottla_cluster_view::services::sql::{self, Catalog, Source};
@@ -55,7 +55,7 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
     }
 }
 
-async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> PageResult {
+async fn page(context: &RequestContext, catalog: &Catalog, results: Html) -> PageResult {
     let (is_loading, queries) = queries(context, catalog).await;
     let is_empty = catalog.sources.is_empty() && catalog.views.is_empty();
     context.page("Queries", html! {
@@ -81,7 +81,7 @@ async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> P
 }
 
 /// Returns whether the statistics are still loading, and the rendered list.
-async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Markup) {
+async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Html) {
     let others = catalog.queries.iter().filter(|query| query.view.is_none());
     let mut queries: Vec<_> = others.filter(|query| context.passes_filter(&query.id)).collect();
     if queries.is_empty() {
@@ -119,7 +119,7 @@ async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Markup) 
     )
 }
 
-fn push_queries(context: &RequestContext, catalog: &Catalog) -> Markup {
+fn push_queries(context: &RequestContext, catalog: &Catalog) -> Html {
     let queries: Vec<_> =
         catalog.push_queries.iter().filter(|query| context.passes_filter(&query.id)).collect();
     let rows = html! {
@@ -145,7 +145,7 @@ fn truncate_statement(statement: &str) -> String {
     }
 }
 
-fn sources(context: &RequestContext, all: &[Source]) -> Markup {
+fn sources(context: &RequestContext, all: &[Source]) -> Html {
     let sources: Vec<_> = all.iter().filter(|source| context.passes_filter(&source.name)).collect();
     let (shown, pager) = context.paged(&sources);
     let head = html! { th { "Name" } th { "Kind" } th { "Topic" } th.wide { "Key format" } th.wide { "Value format" } };

@@ -4,7 +4,7 @@ mod registration;
 mod subject;
 
 use futures_util::{StreamExt as _, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::services::registry::{self, Schema};
 use ottla_cluster_view::services::{Service, ServiceKind};
@@ -35,7 +35,7 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
 }
 
 /// Renders the list or one subject, below the `result` of a compatibility check.
-async fn page(context: &RequestContext, service: &Service, result: Markup) -> PageResult {
+async fn page(context: &RequestContext, service: &Service, result: Html) -> PageResult {
     if let Some(subject) = context.parameter(SUBJECT) {
         return subject::show(context, service, subject, result).await;
     }
@@ -52,7 +52,7 @@ async fn page(context: &RequestContext, service: &Service, result: Markup) -> Pa
     })
 }
 
-async fn list(context: &RequestContext, service: &Service, all: &[String]) -> Markup {
+async fn list(context: &RequestContext, service: &Service, all: &[String]) -> Html {
     let subjects: Vec<_> = all.iter().filter(|subject| context.passes_filter(subject)).collect();
     let (shown, pager) = context.paged(&subjects);
     let mut requests = Vec::new();

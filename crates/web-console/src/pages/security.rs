@@ -6,7 +6,7 @@ mod quotas;
 mod users;
 
 use futures_util::future::join3;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclFilter, AclOperation};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::count;
@@ -81,7 +81,7 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
 }
 
 /// Renders the remaining steps to secure a cluster that lacks authentication or an authorizer.
-fn security_warnings(context: &RequestContext, lacks_authorizer: bool) -> Markup {
+fn security_warnings(context: &RequestContext, lacks_authorizer: bool) -> Html {
     let protocol = context.client().get("security.protocol").map_or("PLAINTEXT", String::as_str);
     let lacks_authentication = protocol.eq_ignore_ascii_case("PLAINTEXT");
     html! {
@@ -117,7 +117,7 @@ fn security_warnings(context: &RequestContext, lacks_authorizer: bool) -> Markup
 }
 
 /// Returns the first rows of a list, and a note saying how many were omitted.
-fn first_rows<T>(rows: &[T]) -> (&[T], Markup) {
+fn first_rows<T>(rows: &[T]) -> (&[T], Html) {
     let (shown, others) = rows.split_at(rows.len().min(ROWS_MAX));
     let more = count(others.len());
     (

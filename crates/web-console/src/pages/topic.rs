@@ -17,7 +17,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::TopicRef;
 use ottla_client::cluster::{TopicMetadata, Topics};
 use ottla_client::{ApiError, ErrorCode};
@@ -129,7 +129,7 @@ impl Topic {
     }
 
     /// Renders `content` below the topic's summary and tabs.
-    pub(super) fn page(&self, context: &RequestContext, content: Markup) -> PageResult {
+    pub(super) fn page(&self, context: &RequestContext, content: Html) -> PageResult {
         let segment = context.request.path.get(2).map_or("", String::as_str);
         let (current, _) = TABS.into_iter().find(|(_, known)| *known == segment).unwrap_or(TABS[0]);
         let links = TABS.map(|(name, segment)| match segment {

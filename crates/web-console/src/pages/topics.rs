@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::future::join5;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceKind, DescribeConfigsOptions,
 };
@@ -79,7 +79,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     )
 }
 
-async fn list(context: &RequestContext, mut topics: Vec<&TopicMetadata>) -> Markup {
+async fn list(context: &RequestContext, mut topics: Vec<&TopicMetadata>) -> Html {
     let mut is_loading = false;
     topics.retain(|topic| context.passes_filter(&topic.name));
     topics.sort_unstable_by_key(|topic| &topic.name);
@@ -112,7 +112,7 @@ fn topic_table(
     context: &RequestContext,
     shown: &[&TopicMetadata],
     statistics: &Statistics,
-) -> Markup {
+) -> Html {
     let entries = |topic: &TopicMetadata| statistics.settings.get(&*topic.name).map(Vec::as_slice);
     let usage = |topic: &&TopicMetadata| {
         let mode = entries(topic).map(StorageMode::from_settings).unwrap_or_default();

@@ -4,7 +4,7 @@
 mod hanging;
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, duration, pluralize};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::transactions::{self, OpenTransaction, OpenTransactions};
@@ -83,7 +83,7 @@ async fn abort(context: &RequestContext) -> PageResult {
     context.redirect_with_notice(&context.urls().page(&["transactions"]), result, Some(command))
 }
 
-fn list(context: &RequestContext, open: &OpenTransactions) -> Markup {
+fn list(context: &RequestContext, open: &OpenTransactions) -> Html {
     let now_ms = context.now_ms();
     let all = &open.transactions;
     let overdue = all.iter().filter(|item| item.is_overdue(now_ms)).count();
@@ -124,7 +124,7 @@ fn list(context: &RequestContext, open: &OpenTransactions) -> Markup {
     }
 }
 
-fn transaction_details(context: &RequestContext, open: &OpenTransactions, id: &str) -> Markup {
+fn transaction_details(context: &RequestContext, open: &OpenTransactions, id: &str) -> Html {
     let Some(item) = open.transactions.iter().find(|item| item.transactional_id == id) else {
         return html! { (broker_warnings(open)) p.empty { "This id has no open transaction that you may describe." } };
     };
@@ -162,12 +162,12 @@ fn transaction_details(context: &RequestContext, open: &OpenTransactions, id: &s
     }
 }
 
-fn age(transaction: &OpenTransaction, now_ms: i64) -> Markup {
+fn age(transaction: &OpenTransaction, now_ms: i64) -> Html {
     let age = duration(transaction.age_ms(now_ms));
     html! { @if transaction.is_overdue(now_ms) { span.bad { (age) ", overdue" } } @else { (age) } }
 }
 
-fn broker_warnings(open: &OpenTransactions) -> Markup {
+fn broker_warnings(open: &OpenTransactions) -> Html {
     html! {
         @for (id, error) in &open.failed_brokers {
             p.warn { "The transactions of broker " (id) " are missing: " (visible(&error.to_string())) }

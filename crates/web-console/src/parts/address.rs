@@ -6,7 +6,7 @@
 
 use std::fmt::{self, Display};
 
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::request_context::PageRequest;
@@ -121,9 +121,9 @@ impl Display for PageUrl {
     }
 }
 
-impl Render for PageUrl {
-    fn render(&self) -> Markup {
-        html! { (self.to_string()) }
+impl ToHtml for PageUrl {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(maud::display(self));
     }
 }
 

@@ -3,7 +3,7 @@
 //! A series has evenly spaced values, oldest first, with `None` for a gap. Labels are outside the
 //! SVG, because the SVG is stretched to fill the available space.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Size of the SVG view box.
 const WIDTH: f64 = 480.0;
@@ -24,7 +24,7 @@ pub(crate) struct Chart<'a> {
 
 /// Renders a chart with its title, latest value and axes. Charts in a `div.charts` are laid out
 /// side by side.
-pub(crate) fn chart(chart: &Chart<'_>) -> Markup {
+pub(crate) fn chart(chart: &Chart<'_>) -> Html {
     let top = highest(chart.values).max(highest(chart.yesterday));
     let latest = chart.values.iter().flatten().next_back();
     let mut now = vec![None; chart.values.len().saturating_sub(1)];

@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::text::visible;
 use tokio::time::{sleep, timeout};
 
@@ -34,12 +34,12 @@ impl RequestContext {
     }
 
     /// Renders a form that posts `action` to the page at `to`, unless the console is read-only.
-    pub(crate) fn form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
+    pub(crate) fn form(&self, to: &PageUrl, action: &str, fields: Html) -> Html {
         html! { @if self.is_writable() { (self.read_only_form(to, action, fields)) } }
     }
 
     /// Renders a form that a read-only console also accepts.
-    pub(crate) fn read_only_form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
+    pub(crate) fn read_only_form(&self, to: &PageUrl, action: &str, fields: Html) -> Html {
         let fields = html! {
             input type="hidden" name=(FORM_INSTANCE) value=(random_id());
             @if let Some(id) = self.topic_id.get() { input type="hidden" name=(TOPIC_ID) value=(id.to_string()); }
@@ -50,7 +50,7 @@ impl RequestContext {
 
     /// Renders the field that ties the form for `action` to the state that its page shows. After an
     /// error, the form keeps the user's input, so it stays tied to the state that the input is based on.
-    pub(crate) fn shown_state(&self, action: &str, state: &dyn Debug) -> Markup {
+    pub(crate) fn shown_state(&self, action: &str, state: &dyn Debug) -> Html {
         let kept =
             self.parameter(SHOWN_STATE).filter(|_| self.action() == action && !self.is_stale());
         let value = kept.map_or_else(|| self.fingerprint(state), str::to_owned);
@@ -78,7 +78,7 @@ impl RequestContext {
     }
 
     /// Renders a form collapsed under `summary`, or expanded if its submission just failed.
-    pub(crate) fn collapsed_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
+    pub(crate) fn collapsed_form(&self, summary: &str, action: &str, fields: Html) -> Html {
         html! {
             @if self.is_writable() {
                 details.action open[self.action() == action] {
@@ -90,13 +90,13 @@ impl RequestContext {
     }
 
     /// Renders a text input with the submitted value, or `value` by default.
-    pub(crate) fn field(&self, label: &str, name: &str, value: &str) -> Markup {
+    pub(crate) fn field(&self, label: &str, name: &str, value: &str) -> Html {
         let value = self.parameter(name).unwrap_or(value);
         html! { label.field { span { (label) } input name=(name) value=(value) autocomplete="off" spellcheck="false"; } }
     }
 
     /// Renders a multi-line input. Browsers submit its line breaks as CRLF.
-    pub(crate) fn text_area(&self, label: &str, name: &str, value: &str, rows: u8) -> Markup {
+    pub(crate) fn text_area(&self, label: &str, name: &str, value: &str, rows: u8) -> Html {
         let id = format!("field-{name}");
         let value = self.parameter(name).unwrap_or(value);
         html! {
@@ -114,7 +114,7 @@ impl RequestContext {
         label: &str,
         name: &str,
         options: &[(impl AsRef<str>, impl AsRef<str>)],
-    ) -> Markup {
+    ) -> Html {
         let id = format!("field-{name}");
         html! {
             div.field {
@@ -129,7 +129,7 @@ impl RequestContext {
     }
 
     /// Renders a deletion form's type-to-confirm field and submit button.
-    pub(crate) fn confirmation(&self, name: &str, button: &str) -> Markup {
+    pub(crate) fn confirmation(&self, name: &str, button: &str) -> Html {
         html! {
             (self.field(&format!("Type {} to confirm", visible(name)), CONFIRMATION, ""))
             button.danger { (button) }
@@ -148,7 +148,7 @@ impl RequestContext {
 }
 
 /// Renders a POST form with the browser's CSRF token.
-pub(crate) fn post(to: &PageUrl, token: &str, action: &str, fields: Markup) -> Markup {
+pub(crate) fn post(to: &PageUrl, token: &str, action: &str, fields: Html) -> Html {
     html! {
         form method="post" action=(to) {
             input type="hidden" name="token" value=(token);

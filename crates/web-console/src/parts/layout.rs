@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use axum::http::header::REFRESH;
-use axum::response::{Html, IntoResponse as _, Response};
-use maud::{DOCTYPE, Markup, html};
+use axum::response::{IntoResponse as _, Response};
+use maud::{DOCTYPE, Html, html};
 use ottla_cluster_view::text::visible;
 
 use super::address::{PageUrl, UrlBuilder};
@@ -35,11 +35,11 @@ pub(crate) struct Notice {
 
 impl RequestContext {
     /// Renders a complete page with `title` as its only `h1`.
-    pub(crate) fn page(&self, title: &str, content: Markup) -> PageResult {
+    pub(crate) fn page(&self, title: &str, content: Html) -> PageResult {
         Ok(self.with_layout(title, content))
     }
 
-    pub(crate) fn with_layout(&self, title: &str, content: Markup) -> Response {
+    pub(crate) fn with_layout(&self, title: &str, content: Html) -> Response {
         // The script's background requests must not consume the notice.
         let notice = self
             .parameter(WAIT_FOR_ALL)
@@ -65,7 +65,7 @@ impl RequestContext {
         document(self.urls(), title, self.cluster_name().as_deref(), body)
     }
 
-    fn navigation(&self) -> Markup {
+    fn navigation(&self) -> Html {
         let current = self.request.path.first().map_or("", String::as_str);
         let cluster = self.cluster_name();
         html! {
@@ -103,7 +103,7 @@ pub(crate) fn plain(
     status: StatusCode,
     title: &str,
     cluster: Option<&str>,
-    content: Markup,
+    content: Html,
 ) -> Response {
     let body =
         html! { main.alone #main { div #cluster { (brand(cluster)) } h1 { (title) } (content) } };
@@ -123,7 +123,7 @@ pub(crate) fn error_page(to: &UrlBuilder, error: &PageError) -> Response {
 }
 
 /// Renders a tab bar.
-pub(crate) fn tabs(label: &str, tabs: &[(&str, PageUrl)], current: &str) -> Markup {
+pub(crate) fn tabs(label: &str, tabs: &[(&str, PageUrl)], current: &str) -> Html {
     html! {
         nav.tabs aria-label=(label) {
             @for (name, address) in tabs {
@@ -140,8 +140,8 @@ pub(crate) fn deferred_fragment(
     context: &RequestContext,
     id: &str,
     awaited: &str,
-    part: Option<Result<Markup, PageError>>,
-) -> Markup {
+    part: Option<Result<Html, PageError>>,
+) -> Html {
     html! {
         div id=(id) data-late[part.is_none()] {
             @match part {
@@ -153,14 +153,14 @@ pub(crate) fn deferred_fragment(
     }
 }
 
-fn brand(cluster: Option<&str>) -> Markup {
+fn brand(cluster: Option<&str>) -> Html {
     html! {
         b.brand { "ottla" }
         @if let Some(cluster) = cluster { " " span.cluster-name title=(visible(cluster)) { span.unseen { "Cluster " } (visible(cluster)) } }
     }
 }
 
-fn document(to: &UrlBuilder, title: &str, cluster: Option<&str>, body: Markup) -> Response {
+fn document(to: &UrlBuilder, title: &str, cluster: Option<&str>, body: Html) -> Response {
     let asset = |name| to.page(&["assets", name]);
     let document = html! {
         (DOCTYPE)
@@ -176,10 +176,10 @@ fn document(to: &UrlBuilder, title: &str, cluster: Option<&str>, body: Markup) -
             body { (body) }
         }
     };
-    Html(document.into_string()).into_response()
+    axum::response::Html(document.into_string()).into_response()
 }
 
-fn shortcut_help() -> Markup {
+fn shortcut_help() -> Html {
     html! {
         section #keys popover aria-label="Shortcuts" {
             dl {

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::{Admin, Error};
 use ottla_cluster_view::format::count;
 use ottla_cluster_view::groups::{self, Position};
@@ -19,7 +19,7 @@ use crate::request_context::RequestContext;
 const TOPICS_MAX: usize = 10;
 
 /// Renders a state name as reported by its server.
-pub(crate) fn state(word: &str) -> Markup {
+pub(crate) fn state(word: &str) -> Html {
     let class = match word {
         "RUNNING" | "Stable" => "good",
         "FAILED" | "ERROR" => "bad",
@@ -31,7 +31,7 @@ pub(crate) fn state(word: &str) -> Markup {
 
 /// Renders comma-separated topic links. `step` selects the subpage, or the Messages tab if it is
 /// empty.
-pub(crate) fn topic_links(context: &RequestContext, topics: &[String], step: &str) -> Markup {
+pub(crate) fn topic_links(context: &RequestContext, topics: &[String], step: &str) -> Html {
     let address = |topic: &str| match step {
         "" => context.urls().topic(topic),
         step => context.urls().page(&["topics", topic, step]),
@@ -68,7 +68,7 @@ pub(crate) fn backlog(
     context: &RequestContext,
     group: &str,
     positions: Option<Result<Vec<Position>, Error>>,
-) -> Markup {
+) -> Html {
     let positions = match positions {
         Some(Ok(positions)) => positions,
         Some(Err(error)) => return html! { h2 { "Lag" } (PageError::from(error)) },

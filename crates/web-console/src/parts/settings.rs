@@ -1,7 +1,7 @@
 //! The settings of a topic, share group or broker: values, descriptions, sources, and a form that
 //! applies only the changed settings.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource,
 };
@@ -27,12 +27,12 @@ pub(crate) async fn show(
     context: &RequestContext,
     resource: &ConfigResource,
     is_editable: bool,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     Ok(render(context, &describe(context.admin(), resource).await?, is_editable))
 }
 
 /// Renders settings with a search box. If `is_editable`, each writable setting gets an input.
-pub(crate) fn render(context: &RequestContext, settings: &[Setting], is_editable: bool) -> Markup {
+pub(crate) fn render(context: &RequestContext, settings: &[Setting], is_editable: bool) -> Html {
     let (overridden, inherited): (Vec<_>, Vec<_>) =
         settings.iter().partition(|setting| is_override(setting.entry.source));
     let (common, other): (Vec<_>, Vec<_>) =
@@ -165,13 +165,13 @@ fn setting_table(
     label: &str,
     settings: &[&Setting],
     is_editable: bool,
-) -> Markup {
+) -> Html {
     let head =
         html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
     table(label, head, html! { @for setting in settings { (row(context, setting, is_editable)) } })
 }
 
-fn row(context: &RequestContext, setting: &Setting, is_editable: bool) -> Markup {
+fn row(context: &RequestContext, setting: &Setting, is_editable: bool) -> Html {
     let entry = &setting.entry;
     let value = entry.value.as_deref().unwrap_or_default();
     // A single-line input would drop the line breaks, making the value look edited.
@@ -194,7 +194,7 @@ fn row(context: &RequestContext, setting: &Setting, is_editable: bool) -> Markup
     }
 }
 
-fn field(context: &RequestContext, setting: &Setting) -> Markup {
+fn field(context: &RequestContext, setting: &Setting) -> Html {
     let entry = &setting.entry;
     let key = &entry.name;
     let name = format!("{SUBMITTED_PREFIX}{key}");
@@ -228,7 +228,7 @@ fn field(context: &RequestContext, setting: &Setting) -> Markup {
 
 /// Renders a setting's choices. They always include `value`, so that an untouched field is never
 /// submitted as a change.
-fn options(setting: &Setting, value: &str) -> Markup {
+fn options(setting: &Setting, value: &str) -> Html {
     let is_listed = setting.choices.iter().any(|choice| choice == value);
     html! {
         @if value.is_empty() { option value="" selected { "(not set)" } }

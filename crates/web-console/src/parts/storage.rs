@@ -1,10 +1,10 @@
 //! The marks and sizes of tiered and diskless topics. Performs no I/O.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::storage::{Size, StorageMode, Usage};
 
 /// Renders a badge for each way in which a topic uses object storage.
-pub(crate) fn badges(mode: StorageMode) -> Markup {
+pub(crate) fn badges(mode: StorageMode) -> Html {
     html! {
         @if mode.is_tiered { " " span.badge { "tiered" } }
         @if mode.is_diskless { " " span.badge { "diskless" } }
@@ -12,12 +12,12 @@ pub(crate) fn badges(mode: StorageMode) -> Markup {
 }
 
 /// Renders the headers for [`cells`].
-pub(crate) fn headers() -> Markup {
+pub(crate) fn headers() -> Html {
     html! { th.number.wide { "Local disk" } th.number.wide { "Object storage" } }
 }
 
 /// Renders the cells with the size on the local disk and the size in object storage.
-pub(crate) fn cells(usage: &Usage) -> Markup {
+pub(crate) fn cells(usage: &Usage) -> Html {
     html! {
         td.number.wide { (size_or_dash(usage.local)) }
         td.number.wide { @if usage.mode.uses_object_storage() { (usage.object_storage) } @else { "–" } }
@@ -30,7 +30,7 @@ pub(crate) fn size_or_dash(size: Size) -> String {
 }
 
 /// Renders a tiered or diskless topic's marks and sizes for its summary line.
-pub(crate) fn facts(usage: &Usage) -> Markup {
+pub(crate) fn facts(usage: &Usage) -> Html {
     html! {
         span { (badges(usage.mode)) }
         @if usage.local == Size::Unknown { span { "size unknown" } } @else {
@@ -42,7 +42,7 @@ pub(crate) fn facts(usage: &Usage) -> Markup {
 }
 
 /// Explains the columns of a table that has tiered or diskless rows.
-pub(crate) fn legend<'a>(usages: impl IntoIterator<Item = &'a Usage>) -> Markup {
+pub(crate) fn legend<'a>(usages: impl IntoIterator<Item = &'a Usage>) -> Html {
     let is_incomplete = usages.into_iter().any(|usage| {
         usage.mode.uses_object_storage() && !matches!(usage.object_storage, Size::Exact(_))
     });

@@ -250,7 +250,10 @@ fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
 fn records(rng: &SimRng, source: &Source, count: usize, has_nulls: bool) -> Vec<Record> {
     // Each source omits some keys, so that outer joins have unmatched rows.
     let numbers: Vec<u8> = (1..=KEYS).filter(|number| *number == 1 || !rng.one_in(5)).collect();
-    let nullable = || Some(rng.pick(&numbers)).filter(|_| !has_nulls || !rng.one_in(8));
+    let nullable = || {
+        let number = rng.pick(&numbers);
+        (!has_nulls || !rng.one_in(8)).then_some(number)
+    };
     let versions = source.schema_versions.max(1);
     let mut records = Vec::new();
     for phase in 0..PHASES {

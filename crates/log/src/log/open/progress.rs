@@ -31,6 +31,6 @@ impl RecoveryProgress {
     pub(super) fn on_segment_recovered(&self) {
         let less = |remaining: usize| Some(remaining.saturating_sub(1));
         // The closure always returns a value.
-        let _ = self.remaining_segments.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = self.remaining_segments.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 }

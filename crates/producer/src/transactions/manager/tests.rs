@@ -331,7 +331,7 @@ fn failed_records_make_the_transaction_abortable() {
         assert_eq!(waiting.code(), Some(ErrorCode::InvalidRecord));
 
         let abort = fixture.manager.abort().expect("the transaction state allows the call");
-        let next = Some(SECOND).filter(|_| version == 2);
+        let next = (version == 2).then_some(SECOND);
         assert_eq!(
             fixture.respond(Ok(CoordinatorResponse::Ended(next))),
             Request::End { committed: false }

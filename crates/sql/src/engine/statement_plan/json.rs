@@ -83,13 +83,13 @@ impl StatementPlan {
         let mut add = |name: &str, value: Option<Json>| {
             members.extend(value.map(|value| (name.to_owned(), value)));
         };
-        add("settings", Some(map(&self.settings)).filter(|_| !self.settings.is_empty()));
-        add("zone", Some(text(&self.zone)).filter(|_| self.zone != UTC));
+        add("settings", (!self.settings.is_empty()).then(|| map(&self.settings)));
+        add("zone", (self.zone != UTC).then(|| text(&self.zone)));
         let has_corrections = self.query.is_some() && self.rules != Rules::Legacy;
         add("expressions", has_corrections.then(|| number(EXPRESSIONS_REVISION)));
         add("source", self.source.as_ref().map(source_json));
         add("query", self.query.as_ref().map(query_json));
-        add("schemas", Some(schemas_json(&self.schemas)).filter(|_| !self.schemas.is_empty()));
+        add("schemas", (!self.schemas.is_empty()).then(|| schemas_json(&self.schemas)));
         add("refusal", self.rejection.as_ref().map(text));
         Json::Object(members)
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::balancing::{Balancing, Decommission, Stage};
@@ -38,7 +38,7 @@ pub(in crate::pages) async fn show(context: &RequestContext) -> PageResult {
 }
 
 /// Renders a line for other pages that links to this page, or nothing if the cluster is at rest.
-pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing) -> Markup {
+pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing) -> Html {
     let status = &balancing.status;
     let is_busy = matches!(status.state, State::Moving | State::Stalled);
     let leaving: Vec<i32> = balancing.running_decommissions().map(|node| node.node_id).collect();
@@ -61,7 +61,7 @@ pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing)
     }
 }
 
-async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperations) -> Markup {
+async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperations) -> Html {
     // The session's client can still list a dead broker, so a new client is used.
     let fetching = async { Balancing::fetch(&controller_client(context.admin()).await).await };
     let fetched = context.with_deadline(fetching).await;
@@ -86,7 +86,7 @@ async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperati
     html! { div #balancing data-refresh=(refresh) { (view) } }
 }
 
-fn without_balancer(context: &RequestContext) -> Markup {
+fn without_balancer(context: &RequestContext) -> Html {
     html! {
         p.verdict { b { "No balancer" } }
         p { "The active controller runs Apache Kafka or an earlier release of Ottla, so replicas do not move by themselves." }
@@ -94,7 +94,7 @@ fn without_balancer(context: &RequestContext) -> Markup {
     }
 }
 
-fn view(context: &RequestContext, balancing: &Balancing, rates: BTreeMap<i32, i64>) -> Markup {
+fn view(context: &RequestContext, balancing: &Balancing, rates: BTreeMap<i32, i64>) -> Html {
     let status = &balancing.status;
     html! {
         p.verdict { (state(status.state)) " " span.soft { (explanation(status)) } }
@@ -128,7 +128,7 @@ fn view(context: &RequestContext, balancing: &Balancing, rates: BTreeMap<i32, i6
 
 /// Renders the throttle, the rate and the remaining time. `rates` are the throttles that are set on
 /// brokers, where an operator's value takes precedence over the balancer's.
-fn speed(status: &BalancerStatus, mut rates: BTreeMap<i32, i64>) -> Markup {
+fn speed(status: &BalancerStatus, mut rates: BTreeMap<i32, i64>) -> Html {
     // A controller of an earlier release reports none of these.
     let Some(throttle) = status.throttle else { return html! {} };
     rates.retain(|_, rate| *rate != throttle);
@@ -160,7 +160,7 @@ fn time_left(status: &BalancerStatus) -> Option<String> {
     })
 }
 
-fn state(state: State) -> Markup {
+fn state(state: State) -> Html {
     html! {
         @match state {
             State::Off => { b { "Off" } }
@@ -192,7 +192,7 @@ fn purpose(mode: Mode) -> &'static str {
     }
 }
 
-fn obstacles(context: &RequestContext, balancing: &Balancing) -> Markup {
+fn obstacles(context: &RequestContext, balancing: &Balancing) -> Html {
     let status = &balancing.status;
     let causes = balancing.obstacles_by_cause();
     let (shown, pager) = context.paged(&causes);
@@ -209,9 +209,9 @@ fn obstacles(context: &RequestContext, balancing: &Balancing) -> Markup {
 }
 
 /// Renders obstacles that differ only in their partition.
-fn cause(context: &RequestContext, same: &[&Obstacle]) -> Markup {
+fn cause(context: &RequestContext, same: &[&Obstacle]) -> Html {
     let Obstacle { broker, cause, hint, .. } = same[0];
-    let partitions: Vec<Markup> = same
+    let partitions: Vec<Html> = same
         .iter()
         .filter_map(|obstacle| obstacle.partition.as_ref())
         .map(|key| {
@@ -235,7 +235,7 @@ fn cause(context: &RequestContext, same: &[&Obstacle]) -> Markup {
     }
 }
 
-fn leaving_nodes(context: &RequestContext, balancing: &Balancing) -> Markup {
+fn leaving_nodes(context: &RequestContext, balancing: &Balancing) -> Html {
     let running: Vec<_> = balancing.running_decommissions().collect();
     let done = balancing.decommissions.iter().filter(|node| node.stage == Stage::Done);
     let done: Vec<i32> = done.map(|node| node.node_id).collect();
@@ -262,7 +262,7 @@ fn leaving_nodes(context: &RequestContext, balancing: &Balancing) -> Markup {
     }
 }
 
-fn decommission(context: &RequestContext, node: &Decommission) -> Markup {
+fn decommission(context: &RequestContext, node: &Decommission) -> Html {
     let id = node.node_id;
     let name = format!("Node {id}");
     html! {
@@ -280,7 +280,7 @@ fn decommission(context: &RequestContext, node: &Decommission) -> Markup {
     }
 }
 
-fn commands(context: &RequestContext) -> Markup {
+fn commands(context: &RequestContext) -> Html {
     let setting = "ottla.balancer.mode=continuous";
     let turn_on =
         ["--alter", "--entity-type", "brokers", "--entity-default", "--add-config", setting];

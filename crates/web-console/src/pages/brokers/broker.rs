@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, LogDirDescription};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, count, pluralize};
@@ -134,7 +134,7 @@ async fn settings_tab(
     context: &RequestContext,
     id: i32,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let resource = resource(context, id);
     let entries = settings::show(
         context,
@@ -158,7 +158,7 @@ async fn contents(
     placement: &mut Placement,
     id: i32,
     authorized: AuthorizedOperations,
-) -> Markup {
+) -> Html {
     let is_loading = match placement.brokers.get_mut(&id) {
         Some(broker)
             if broker.state == BrokerState::Live
@@ -199,7 +199,7 @@ async fn add_moves(
         .add_moves(with_timeout("ListPartitionReassignments", listing).await.unwrap_or_default());
 }
 
-fn directories(broker: &Broker) -> Markup {
+fn directories(broker: &Broker) -> Html {
     let head = html! {
         th { "Log directory" } th { "State" } th.number.wide { "Replicas" } th.number.wide { "Size" }
         th.number { "Disk free" }
@@ -218,7 +218,7 @@ fn directories(broker: &Broker) -> Markup {
     table("Log directories", head, rows)
 }
 
-fn directory_cells(directory: &LogDirDescription) -> Markup {
+fn directory_cells(directory: &LogDirDescription) -> Html {
     html! {
         td { @if directory.is_cordoned { span.warn { "cordoned" } } @else { span.good { "online" } } }
         td.number.wide { (count(directory.replicas.len())) }
@@ -236,7 +236,7 @@ fn cordon_form(
     context: &RequestContext,
     broker: &Broker,
     authorized: AuthorizedOperations,
-) -> Markup {
+) -> Html {
     let (action, button, effect) = if broker.online().any(|directory| directory.is_cordoned) {
         (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
     } else {
@@ -250,7 +250,7 @@ fn cordon_form(
     }
 }
 
-fn replicas(context: &RequestContext, placement: &Placement, id: i32) -> Markup {
+fn replicas(context: &RequestContext, placement: &Placement, id: i32) -> Html {
     let mut hosted: Vec<_> = placement.on_broker(id).collect();
     let is_empty = hosted.is_empty();
     hosted.retain(|(key, _)| context.passes_filter(&key.topic));
@@ -281,7 +281,7 @@ fn replicas(context: &RequestContext, placement: &Placement, id: i32) -> Markup 
     }
 }
 
-fn role(partition: &Partition, id: i32) -> Markup {
+fn role(partition: &Partition, id: i32) -> Html {
     html! {
         @if partition.leader == Some(id) { "leader" }
         @else if partition.leader.is_none() { span.bad { "no leader" } }

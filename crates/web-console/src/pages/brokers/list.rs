@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::{OptionFuture, join3};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
@@ -118,7 +118,7 @@ async fn details(
     Details { moves, quorum, balancing: balancing.ok().flatten(), rates: rates.unwrap_or_default() }
 }
 
-fn brokers(context: &RequestContext, placement: &Placement, quorum: Option<&QuorumInfo>) -> Markup {
+fn brokers(context: &RequestContext, placement: &Placement, quorum: Option<&QuorumInfo>) -> Html {
     let loads = placement.loads();
     let leaders: usize = loads.values().map(|load| load.leaders).sum();
     let replicas: usize = loads.values().map(|load| load.replicas).sum();
@@ -154,7 +154,7 @@ fn roles(id: i32, quorum: Option<&QuorumInfo>) -> &'static str {
 }
 
 /// Renders a broker's share of a total, preceded by its deviation from an even share.
-fn with_skew(placement: &Placement, broker: &Broker, share: usize, total: usize) -> Markup {
+fn with_skew(placement: &Placement, broker: &Broker, share: usize, total: usize) -> Html {
     let skew = placement.skew_percent(share, total).filter(|_| broker.state == BrokerState::Live);
     html! {
         @if let Some(skew) = skew {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
@@ -32,7 +32,7 @@ pub(super) async fn drain_preview(
     context: &RequestContext,
     id: i32,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let (placement, plan) = plan_drain(context, id).await?;
     let leaving =
         placement.moving().filter(|(_, partition)| partition.removing.contains(&id)).count();
@@ -142,7 +142,7 @@ async fn topic_preview(
     context: &RequestContext,
     topic: &str,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let (_, plan) = plan_topic(context, topic).await?;
     Ok(html! {
         @if plan.is_empty() && plan.leaderless.is_empty() {
@@ -209,7 +209,7 @@ fn preview(
     authorized: AuthorizedOperations,
     action: &str,
     button: &str,
-) -> Markup {
+) -> Html {
     let losing_racks = plan.moves.iter().filter(|item| item.loses_rack).map(|item| &item.partition);
     let warnings = [
         (

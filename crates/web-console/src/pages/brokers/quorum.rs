@@ -1,6 +1,6 @@
 //! The metadata log replicas and their lag behind the active controller.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::Uuid;
 use ottla_client::admin::{QuorumInfo, QuorumReplica};
 use ottla_cluster_view::format::{count, duration, pluralize};
@@ -13,7 +13,7 @@ use crate::request_context::RequestContext;
 /// second.
 const FETCH_TIMEOUT_MS: i64 = 10_000;
 
-pub(super) fn show(context: &RequestContext, quorum: &QuorumInfo) -> Markup {
+pub(super) fn show(context: &RequestContext, quorum: &QuorumInfo) -> Html {
     let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader_id);
     let end = leader.map_or(quorum.high_watermark, |leader| leader.log_end_offset);
     // The timestamps come from the leader's clock.

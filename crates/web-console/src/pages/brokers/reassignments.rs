@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{Error, TopicPartition};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
@@ -42,7 +42,7 @@ pub(super) fn show(
     placement: &Placement,
     rates: &BTreeMap<i32, i64>,
     authorized: AuthorizedOperations,
-) -> Markup {
+) -> Html {
     let moving: Vec<_> = placement.moving().collect();
     let all: Progress =
         moving.iter().map(|(key, partition)| placement.progress(key, partition)).sum();
@@ -175,7 +175,7 @@ fn row(
     key: &TopicPartition,
     partition: &Partition,
     may_cancel: bool,
-) -> Markup {
+) -> Html {
     let progress = placement.progress(key, partition);
     let name = key.to_string();
     let cancel = html! {
@@ -203,7 +203,7 @@ fn throttles(
     context: &RequestContext,
     rates: &BTreeMap<i32, i64>,
     authorized: AuthorizedOperations,
-) -> Markup {
+) -> Html {
     let removal = html! {
         p.full {
             "This removes the replication limits from all brokers. Moves in progress continue \

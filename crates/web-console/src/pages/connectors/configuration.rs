@@ -2,7 +2,7 @@
 //! is saved. Stored secrets are never sent to the browser.
 
 use futures_util::future::try_join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::services::connect::configuration::{self, CLASS, SettingDefinition};
@@ -32,7 +32,7 @@ pub(super) async fn show(
     context: &RequestContext,
     service: &Service,
     connector: &Connector,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let stored = configuration::stored(service, &connector.name);
     let (stored, keys) =
         try_join(stored, configuration::setting_definitions(service, &connector.class)).await?;
@@ -171,7 +171,7 @@ fn done(context: &RequestContext, service: &Service, name: &str, result: String)
     )
 }
 
-fn editor(context: &RequestContext, config: &Properties) -> Markup {
+fn editor(context: &RequestContext, config: &Properties) -> Html {
     let rows = (config.len() + 4).clamp(10, 30) as u8;
     let json = format!("{:#}", serde_json::json!(config));
     html! {
@@ -180,7 +180,7 @@ fn editor(context: &RequestContext, config: &Properties) -> Markup {
     }
 }
 
-fn documentation(keys: &[SettingDefinition]) -> Markup {
+fn documentation(keys: &[SettingDefinition]) -> Html {
     let head = html! { th { "Setting" } th.wide { "Default" } th { "Description" } };
     let rows = html! {
         @for key in keys {

@@ -2,7 +2,7 @@
 //! affected record.
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::flow;
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
@@ -68,7 +68,7 @@ pub(super) async fn show(context: &RequestContext, service: &Service, name: &str
 }
 
 /// Renders the part of the page that refreshes automatically.
-async fn status(context: &RequestContext, service: &Service, connector: &Connector) -> Markup {
+async fn status(context: &RequestContext, service: &Service, connector: &Connector) -> Html {
     let used = connect::active_topics(service, connector).await;
     let (is_loading, lag) = match &connector.group {
         Some(group) => {
@@ -99,7 +99,7 @@ async fn status(context: &RequestContext, service: &Service, connector: &Connect
     }
 }
 
-fn action_buttons(context: &RequestContext, connector: &Connector) -> Markup {
+fn action_buttons(context: &RequestContext, connector: &Connector) -> Html {
     let own = connector.status.state.as_str();
     let has_failed = connector.failures().next().is_some();
     let action_button = |action: &str, name: &str, is_primary: bool| {
@@ -117,7 +117,7 @@ fn action_buttons(context: &RequestContext, connector: &Connector) -> Markup {
     }
 }
 
-fn failure(context: &RequestContext, task: Option<i64>, failure: &Failure) -> Markup {
+fn failure(context: &RequestContext, task: Option<i64>, failure: &Failure) -> Html {
     html! {
         div.failure {
             p {
@@ -146,7 +146,7 @@ fn failure(context: &RequestContext, task: Option<i64>, failure: &Failure) -> Ma
     }
 }
 
-fn warnings(connector: &Connector) -> Markup {
+fn warnings(connector: &Connector) -> Html {
     let total = connector.warnings().count();
     let head = html! { th { "Task" } th { "Kind" } th { "Message" } th.number { "Count" } th.wide { "Since" } };
     let label = |kind: WarningKind| match kind {
@@ -171,7 +171,7 @@ fn warnings(connector: &Connector) -> Markup {
     }
 }
 
-fn tasks(connector: &Connector) -> Markup {
+fn tasks(connector: &Connector) -> Html {
     let head = html! { th { "Task" } th { "State" } th { "Worker" } };
     let rows = html! {
         @for task in connector.tasks.iter().take(TASKS_MAX) {
@@ -189,7 +189,7 @@ async fn offsets(
     context: &RequestContext,
     service: &Service,
     connector: &Connector,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let offsets = connect::offsets(service, &connector.name).await?;
     if offsets.is_empty() {
         return Ok(

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::format::{format_timestamp, pluralize};
 use ottla_cluster_view::groups::reset::{self, ResetPlan, ResetTarget};
@@ -26,7 +26,7 @@ pub(super) async fn forms(
     context: &RequestContext,
     group: &Group,
     preview: Option<&ResetPlan>,
-) -> Markup {
+) -> Html {
     if !context.is_writable() {
         return html! {};
     }
@@ -64,7 +64,7 @@ fn reset_fields(
     group: &Group,
     topics: &BTreeSet<&str>,
     preview: &str,
-) -> Markup {
+) -> Html {
     let options: Vec<_> =
         [("", "All topics")].into_iter().chain(topics.iter().map(|name| (*name, *name))).collect();
     html! {
@@ -93,7 +93,7 @@ fn reset_fields(
     }
 }
 
-fn offsets_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&str>) -> Markup {
+fn offsets_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&str>) -> Html {
     let options: Vec<_> = topics.iter().map(|name| (*name, *name)).collect();
     html! {
         p.full { "This deletes the group's offsets for a topic. A consumer that reads the topic later \

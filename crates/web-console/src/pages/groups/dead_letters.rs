@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::Uuid;
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
@@ -118,7 +118,7 @@ async fn submitted_scope(context: &RequestContext) -> Result<Scope, PageError> {
     if is_within_topic { Ok(Scope { ends, ..current }) } else { Err(outdated()) }
 }
 
-async fn topic_section(context: &RequestContext, group: &Group, topic: &str) -> Markup {
+async fn topic_section(context: &RequestContext, group: &Group, topic: &str) -> Html {
     let is_configured = context.text(TOPIC).trim().is_empty();
     let run = context.console.redrives.latest(&group.id);
     let is_running = matches!(run, Some((_, State::Running(_))));
@@ -145,7 +145,7 @@ async fn pending_records(
     group: &Group,
     topic: &str,
     run: Option<(Uuid, State)>,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let described = describe_topic(context.admin(), topic).await?;
     if !AuthorizedOperations(described.authorized_operations).may_allow(AclOperation::Read) {
         return Ok(
@@ -165,7 +165,7 @@ async fn pending_records(
     })
 }
 
-fn last_run(state: &State) -> Markup {
+fn last_run(state: &State) -> Html {
     html! {
         @match state {
             State::Running(counts) => { p { b { "A redrive is running." } " It has " (outcome(*counts)) " so far." } }
@@ -186,11 +186,7 @@ fn outcome(Counts { sent, skipped }: Counts) -> String {
 }
 
 /// Counts the records that a redrive would send, like the tool's `--dry-run`.
-async fn preview(
-    context: &RequestContext,
-    group: &Group,
-    topic: &str,
-) -> Result<Markup, PageError> {
+async fn preview(context: &RequestContext, group: &Group, topic: &str) -> Result<Html, PageError> {
     let _permit = context.console.record_pages.acquire().await;
     let deadline = Instant::now() + PREVIEW_TIMEOUT;
     let admin = separate_client(&context.session)?;
@@ -238,7 +234,7 @@ async fn unwritable_topics(
     Ok(denied)
 }
 
-fn counts_table(context: &RequestContext, dry_run: &Redrive) -> Markup {
+fn counts_table(context: &RequestContext, dry_run: &Redrive) -> Html {
     let partitions: Vec<_> = dry_run.counts_by_partition().iter().collect();
     let (shown, pager) = context.paged(&partitions);
     let head = html! {
@@ -268,7 +264,7 @@ fn counts_table(context: &RequestContext, dry_run: &Redrive) -> Markup {
     }
 }
 
-fn confirmation(context: &RequestContext, scope: &Scope, dry_run: &Redrive) -> Markup {
+fn confirmation(context: &RequestContext, scope: &Scope, dry_run: &Redrive) -> Html {
     let ends: Vec<String> = scope.ends.iter().map(i64::to_string).collect();
     let bound = if dry_run.is_done() { "" } else { "at least " };
     let Counts { sent, skipped } = dry_run.total();

@@ -1,6 +1,6 @@
 //! The group detail page: lag per partition, members, and offset expiration.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, duration, pluralize, rate};
 use ottla_cluster_view::groups::reset::ResetPlan;
 use ottla_cluster_view::groups::{Group, GroupKind, Position, time_lags};
@@ -49,7 +49,7 @@ pub(super) async fn page(
     )
 }
 
-pub(super) fn facts(context: &RequestContext, group: &Group) -> Markup {
+pub(super) fn facts(context: &RequestContext, group: &Group) -> Html {
     let has_offsets = group.positions.iter().any(|position| position.committed_at_ms.is_some());
     html! {
         p.facts {
@@ -70,7 +70,7 @@ pub(super) fn facts(context: &RequestContext, group: &Group) -> Markup {
     }
 }
 
-async fn partitions(context: &RequestContext, group: &Group) -> Markup {
+async fn partitions(context: &RequestContext, group: &Group) -> Html {
     let (shown, pager) = context.paged(&group.positions);
     let ages = context.with_deadline(time_lags(context.admin(), shown)).await;
     let is_queue = group.kind == GroupKind::Share;
@@ -118,7 +118,7 @@ fn partition(
     group: &Group,
     position: &Position,
     age_ms: Option<i64>,
-) -> Markup {
+) -> Html {
     let key = &position.partition;
     // The search is not precise enough to show smaller values.
     let age = age_ms.and_then(|ms| match (ms, is_uncertain(position)) {
@@ -155,7 +155,7 @@ fn partition(
     }
 }
 
-fn members(group: &Group) -> Markup {
+fn members(group: &Group) -> Html {
     let mut members: Vec<_> = group.members.iter().map(|member| (member, None::<i64>)).collect();
     // The members of a share group share their partitions, so there is no lag per member.
     let has_lag = group.kind != GroupKind::Share;

@@ -1,6 +1,6 @@
 //! The tabs and settings of a share group, which consumes topics as a queue.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, ConfigEntry};
 use ottla_cluster_view::format::duration;
 use ottla_cluster_view::groups::Group;
@@ -33,14 +33,14 @@ pub(super) fn tab_url(context: &RequestContext, group: &Group, tab: &str) -> Pag
     if tab.is_empty() { url } else { url.with(TAB, tab) }
 }
 
-pub(super) fn tab_bar(context: &RequestContext, group: &Group) -> Markup {
+pub(super) fn tab_bar(context: &RequestContext, group: &Group) -> Html {
     let (current, _) =
         TABS.into_iter().find(|(_, tab)| *tab == context.text(TAB)).unwrap_or(TABS[0]);
     tabs("Share group", &TABS.map(|(label, tab)| (label, tab_url(context, group, tab))), current)
 }
 
 /// Renders `content` below the group's summary line and tabs.
-pub(super) fn page(context: &RequestContext, group: &Group, content: Markup) -> PageResult {
+pub(super) fn page(context: &RequestContext, group: &Group, content: Html) -> PageResult {
     context.page(&group.id, html! { (facts(context, group)) (tab_bar(context, group)) (content) })
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn show_settings(context: &RequestContext, group: &Group) -> Pa
 }
 
 /// Renders the settings that determine what happens to a record, if the user may read them.
-pub(super) async fn summary(context: &RequestContext, group: &Group) -> Markup {
+pub(super) async fn summary(context: &RequestContext, group: &Group) -> Html {
     // A group that stores a redrive's progress never has members.
     if let Some(owner) = group.id.strip_suffix(PROGRESS_SUFFIX).filter(|_| !group.is_active()) {
         return html! {
@@ -87,7 +87,7 @@ pub(super) async fn summary(context: &RequestContext, group: &Group) -> Markup {
 }
 
 /// Warns if the brokers cannot write to the dead-letter topic, which is empty if there is none.
-pub(super) async fn unusable_topic_warning(context: &RequestContext, topic: &str) -> Markup {
+pub(super) async fn unusable_topic_warning(context: &RequestContext, topic: &str) -> Html {
     if topic.is_empty() {
         return html! {};
     }
@@ -108,7 +108,7 @@ pub(super) async fn unusable_topic_warning(context: &RequestContext, topic: &str
     }
 }
 
-fn delivery(context: &RequestContext, entries: &[ConfigEntry]) -> Markup {
+fn delivery(context: &RequestContext, entries: &[ConfigEntry]) -> Html {
     let number = |name| value(entries, name).and_then(|value| value.trim().parse::<i64>().ok());
     let backoff_ms = number("share.release.backoff.ms").unwrap_or(0);
     let backoff_max_ms = number("share.release.backoff.max.ms").unwrap_or(0);

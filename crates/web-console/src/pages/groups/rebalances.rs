@@ -1,6 +1,6 @@
 //! A group's recent rebalances and their causes. Performs no I/O.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::wire::group_explanation::{Cause, Rebalance};
 use ottla_cluster_view::format::{duration, pluralize};
 use ottla_cluster_view::groups::{Group, GroupKind};
@@ -8,7 +8,7 @@ use ottla_cluster_view::text::visible;
 
 use crate::parts::values::time;
 
-pub(super) fn rebalances(group: &Group) -> Markup {
+pub(super) fn rebalances(group: &Group) -> Html {
     html! {
         // Share groups do not rebalance.
         @if group.kind != GroupKind::Share && group.error.is_none() {
@@ -24,7 +24,7 @@ pub(super) fn rebalances(group: &Group) -> Markup {
     }
 }
 
-fn rebalance(rebalance: &Rebalance) -> Markup {
+fn rebalance(rebalance: &Rebalance) -> Html {
     let omitted = i64::from(rebalance.cause_count) - rebalance.causes.len() as i64;
     html! {
         li {
@@ -40,7 +40,7 @@ fn rebalance(rebalance: &Rebalance) -> Markup {
     }
 }
 
-fn cause(cause: &Cause) -> Markup {
+fn cause(cause: &Cause) -> Html {
     let words = match cause.kind.as_str() {
         "member-joined" => "joined",
         "member-rejoined" => "joined again",

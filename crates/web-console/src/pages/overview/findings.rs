@@ -1,6 +1,6 @@
 //! Health check findings, with links to their subjects.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::count;
 use ottla_cluster_view::health::{Finding, Health, Subject, Urgency};
 use ottla_cluster_view::text::visible;
@@ -13,7 +13,7 @@ use crate::request_context::RequestContext;
 const DETAILED_MAX: usize = 3;
 const NAMES_MAX: usize = 20;
 
-pub(super) fn findings(context: &RequestContext, health: &Health) -> Markup {
+pub(super) fn findings(context: &RequestContext, health: &Health) -> Html {
     let (urgent, other): (Vec<_>, Vec<_>) =
         health.by_rule().partition(|same| same[0].urgency < Urgency::Info);
     let checked_at = html! { span.soft { " · checked " (time(health.facts.now_ms)) } };
@@ -38,13 +38,13 @@ pub(super) fn findings(context: &RequestContext, health: &Health) -> Markup {
     }
 }
 
-fn rule_findings(context: &RequestContext, findings: &[Finding], detailed_max: usize) -> Markup {
+fn rule_findings(context: &RequestContext, findings: &[Finding], detailed_max: usize) -> Html {
     let (detailed, others) = findings.split_at(findings.len().min(detailed_max));
     // Failed connectors are always listed, regardless of the limit.
     let named = others.iter().enumerate().take_while(|(index, item)| {
         *index < NAMES_MAX || matches!(item.subject, Subject::Connector(_))
     });
-    let names: Vec<Markup> = named.map(|(_, finding)| name(context, &finding.subject)).collect();
+    let names: Vec<Html> = named.map(|(_, finding)| name(context, &finding.subject)).collect();
     html! {
         @for finding in detailed { (line(context, finding)) }
         @if let Some(first) = others.first() {
@@ -60,7 +60,7 @@ fn rule_findings(context: &RequestContext, findings: &[Finding], detailed_max: u
     }
 }
 
-fn line(context: &RequestContext, finding: &Finding) -> Markup {
+fn line(context: &RequestContext, finding: &Finding) -> Html {
     let Finding { subject, summary, cause, impact, next_step, record, .. } = finding;
     html! {
         li {
@@ -90,12 +90,12 @@ fn line(context: &RequestContext, finding: &Finding) -> Markup {
     }
 }
 
-fn label(finding: &Finding) -> Markup {
+fn label(finding: &Finding) -> Html {
     let is_warning = matches!(finding.urgency, Urgency::Lagging | Urgency::Soon);
     html! { span.urgency.bad[finding.urgency == Urgency::Now].warn[is_warning] { (capitalize(finding.label())) } }
 }
 
-fn name(context: &RequestContext, subject: &Subject) -> Markup {
+fn name(context: &RequestContext, subject: &Subject) -> Html {
     link(&address(context, subject), &subject.name())
 }
 

@@ -1,6 +1,6 @@
 //! Traffic for the cluster, its nodes, and the fastest-growing topics.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{bytes, count, rate};
 use ottla_cluster_view::health::{Facts, NodeFacts};
 use ottla_cluster_view::text::visible;
@@ -17,7 +17,7 @@ const GROWING_TOPICS_MAX: usize = 5;
 
 /// Renders the rates for the last two hours alongside yesterday's, or nothing if no broker reports
 /// rates.
-pub(super) fn charts(facts: &Facts) -> Markup {
+pub(super) fn charts(facts: &Facts) -> Html {
     let reports: Vec<_> = facts.nodes.values().filter_map(|node| node.report.as_ref()).collect();
     let metric_chart = |title: &str, metric: fn(&Point) -> f64, text: fn(f64) -> String| {
         let [mut values, yesterday] =
@@ -39,7 +39,7 @@ pub(super) fn charts(facts: &Facts) -> Markup {
     }
 }
 
-pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Markup {
+pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Html {
     let head = html! {
         th { "Node" } th { "Role" } th.number { "Leaders" } th.number.wide { "Internal leaders" }
         th.number.wide { "Out of sync" } th.number { "Disk free" }
@@ -49,7 +49,7 @@ pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Markup {
     html! { h2 { "Nodes" } (table("Nodes", head, rows)) }
 }
 
-fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
+fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> Html {
     let now = node.report.as_ref().map(|report| report.now);
     let leaders = facts.leader_counts(id);
     let slow_write_ms = now.map(|now| now.slow_write_ms).filter(|ms| *ms > 0.0);
@@ -78,7 +78,7 @@ fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> M
 
 /// Renders the topics with the highest write rate in bytes per second, or nothing if there are no
 /// writes.
-pub(super) async fn growth(context: &RequestContext, facts: &Facts) -> Markup {
+pub(super) async fn growth(context: &RequestContext, facts: &Facts) -> Html {
     let is_responsive = |leader: Option<i32>| {
         leader.and_then(|id| facts.nodes.get(&id)).is_some_and(|node| !node.is_down())
     };

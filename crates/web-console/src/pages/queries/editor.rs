@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse as _, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::text::{visible, visible_lines};
@@ -35,7 +35,7 @@ pub(super) fn with_statement(context: &RequestContext, statement: &str) -> PageU
     context.urls().page(&["queries"]).with(STATEMENT, statement)
 }
 
-pub(super) fn form(context: &RequestContext) -> Markup {
+pub(super) fn form(context: &RequestContext) -> Html {
     let times = PUSH_SECONDS.map(|seconds| (seconds.to_string(), format!("{seconds} s")));
     let form_id = random_id();
     let progress_url = context.urls().page(&["queries"]).with(PROGRESS, &form_id);
@@ -70,7 +70,7 @@ pub(super) async fn run(
     context: &RequestContext,
     service: &Service,
     causes: &MaskedCauses,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let seconds =
         context.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
     let options = Options {
@@ -103,7 +103,7 @@ pub(super) async fn run(
 
 /// Renders a statement's result. `tables` counts the page's tables, so that each gets a unique
 /// label.
-fn result(context: &RequestContext, outcome: &StatementResult, tables: &mut usize) -> Markup {
+fn result(context: &RequestContext, outcome: &StatementResult, tables: &mut usize) -> Html {
     let first = *tables + 1;
     *tables += outcome.tables.len();
     html! {
@@ -120,7 +120,7 @@ fn result(context: &RequestContext, outcome: &StatementResult, tables: &mut usiz
     }
 }
 
-fn rows(result: &Table, number: usize) -> Markup {
+fn rows(result: &Table, number: usize) -> Html {
     let head = html! { @for column in &result.columns { th { (visible(column)) } } };
     let rows =
         html! { @for row in &result.rows { tr { @for value in row { td { (cell(value)) } } } } };
@@ -130,7 +130,7 @@ fn rows(result: &Table, number: usize) -> Markup {
     }
 }
 
-fn cell(value: &str) -> Markup {
+fn cell(value: &str) -> Html {
     let end = value.char_indices().nth(CELL_CHARACTERS_MAX).map_or(value.len(), |(end, _)| end);
     let (shown, rest) = value.split_at(end);
     html! {

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use futures_util::FutureExt as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view_sql::StatementResult;
 use ottla_cluster_view_sql::masked_causes::MaskedCauses;
@@ -70,7 +70,7 @@ enum Role {
 
 impl Settings {
     /// Renders the export buttons of a result, if it has any. Call this for each statement in order.
-    pub(super) fn form(&mut self, context: &RequestContext, result: &StatementResult) -> Markup {
+    pub(super) fn form(&mut self, context: &RequestContext, result: &StatementResult) -> Html {
         if self.read(&result.statement) != Role::FiniteQuery || !context.config().exports {
             return html! {};
         }

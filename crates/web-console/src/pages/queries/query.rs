@@ -1,7 +1,7 @@
 //! `/queries?id=`: one query.
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::Error;
 use ottla_cluster_view::flow;
 use ottla_cluster_view::format::count;
@@ -111,7 +111,7 @@ fn find<'a>(catalog: &'a Catalog, id: &str) -> Result<&'a Query, PageError> {
     query.ok_or_else(|| PageError::not_found(format!("There is no query {id}.")))
 }
 
-fn sources(context: &RequestContext, relation: &str, sources: &[Source]) -> Markup {
+fn sources(context: &RequestContext, relation: &str, sources: &[Source]) -> Html {
     html! {
         @for source in sources {
             @let topic = link(&context.urls().topic(&source.topic), &source.topic);
@@ -120,7 +120,7 @@ fn sources(context: &RequestContext, relation: &str, sources: &[Source]) -> Mark
     }
 }
 
-fn failures(query: &Query) -> Markup {
+fn failures(query: &Query) -> Html {
     let rows = html! {
         @for (time_ms, message) in &query.errors {
             tr { td { (time(*time_ms)) } td.name { (collapsed(message)) } }
@@ -137,7 +137,7 @@ fn failures(query: &Query) -> Markup {
     }
 }
 
-fn statistics(query: &Query) -> Markup {
+fn statistics(query: &Query) -> Html {
     let rows = html! {
         @for (name, value) in &query.statistics {
             tr { td { (visible(name)) } td.name { (visible(value)) } }
@@ -152,7 +152,7 @@ fn statistics(query: &Query) -> Markup {
 }
 
 /// Renders the first line of a message, with the remaining lines collapsed.
-fn collapsed(message: &str) -> Markup {
+fn collapsed(message: &str) -> Html {
     let (first, rest) = message.trim().split_once('\n').unwrap_or((message, ""));
     html! {
         p { (visible_lines(first)) }
@@ -164,7 +164,7 @@ fn skipped_records(
     context: &RequestContext,
     query: &Query,
     log: Option<Result<Option<Vec<SkippedRecord>>, Error>>,
-) -> Markup {
+) -> Html {
     let mut skipped = match log {
         Some(Ok(Some(skipped))) => skipped,
         Some(Ok(None)) => {

@@ -1,6 +1,6 @@
 //! The list of views on `/queries`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{bytes, count};
 use ottla_cluster_view::services::sql::{Materialization, View};
 use ottla_cluster_view::text::{visible, visible_lines};
@@ -12,7 +12,7 @@ use crate::parts::table::table;
 use crate::parts::values::{link, or_dash};
 use crate::request_context::RequestContext;
 
-pub(super) fn list(context: &RequestContext, all: &[View]) -> Markup {
+pub(super) fn list(context: &RequestContext, all: &[View]) -> Html {
     let views: Vec<_> = all.iter().filter(|view| context.passes_filter(&view.name)).collect();
     let (shown, pager) = context.paged(&views);
     let head = html! {
@@ -38,7 +38,7 @@ pub(super) fn list(context: &RequestContext, all: &[View]) -> Markup {
     }
 }
 
-fn figures(context: &RequestContext, view: &Materialization) -> Markup {
+fn figures(context: &RequestContext, view: &Materialization) -> Html {
     html! {
         td.name {
             @match &view.query_id {

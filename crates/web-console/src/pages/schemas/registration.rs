@@ -1,6 +1,6 @@
 //! Checks a schema for compatibility with its subject, and registers it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::registry::{self, Schema, TYPES};
 use ottla_http_client::Method;
@@ -22,7 +22,7 @@ pub(super) fn form(
     summary: &str,
     schema: &Schema,
     versions: &[i64],
-) -> Markup {
+) -> Html {
     let mut types = TYPES.map(|kind| (kind, kind));
     types.sort_by_key(|(kind, _)| *kind != schema.kind);
     let references = if schema.references.is_empty() {

@@ -1,7 +1,7 @@
 //! `/schemas?subject=`: one version of a subject, and its diff against another version.
 
 use futures_util::future::{join, try_join};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::cluster::Topics;
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
@@ -33,7 +33,7 @@ pub(super) async fn show(
     context: &RequestContext,
     service: &Service,
     subject: &str,
-    result: Markup,
+    result: Html,
 ) -> PageResult {
     let (numbers, level) =
         try_join(registry::versions(service, subject), registry::level(service, subject)).await?;
@@ -101,7 +101,7 @@ pub(super) async fn delete(context: &RequestContext, service: &Service) -> PageR
 }
 
 /// Renders a version's schema with links to its references.
-pub(in crate::pages) fn text(context: &RequestContext, version: &Version) -> Markup {
+pub(in crate::pages) fn text(context: &RequestContext, version: &Version) -> Html {
     let text = version.schema.lines();
     let end = text
         .match_indices('\n')
@@ -127,7 +127,7 @@ async fn topics(
     context: &RequestContext,
     service: &Service,
     subject: &str,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let named = naming::topics_of(service, subject).await;
     let names: Vec<&str> = named.iter().map(String::as_str).collect();
     let refreshed =
@@ -140,7 +140,7 @@ async fn topics(
     })
 }
 
-fn choice(context: &RequestContext, subject: &str, numbers: &[i64]) -> Markup {
+fn choice(context: &RequestContext, subject: &str, numbers: &[i64]) -> Html {
     let latest = numbers.iter().rev().take(VERSIONS_MAX);
     let versions: Vec<_> = latest.map(|number| (number.to_string(), number.to_string())).collect();
     let others =
@@ -155,7 +155,7 @@ fn choice(context: &RequestContext, subject: &str, numbers: &[i64]) -> Markup {
     }
 }
 
-fn changes(old: &Version, new: &Version) -> Markup {
+fn changes(old: &Version, new: &Version) -> Html {
     let texts = [old, new].map(|version| version.schema.lines());
     let lines = diff::diff(&texts[0], &texts[1]);
     let added = lines.iter().filter(|line| matches!(line, Line::Added(_))).count();
@@ -182,7 +182,7 @@ fn changes(old: &Version, new: &Version) -> Markup {
     }
 }
 
-fn level_form(context: &RequestContext, level: &CompatibilityLevel) -> Markup {
+fn level_form(context: &RequestContext, level: &CompatibilityLevel) -> Html {
     let mut levels = LEVELS.map(|name| (name, name));
     levels.sort_by_key(|(name, _)| *name != level.name);
     context.collapsed_form(
@@ -201,7 +201,7 @@ fn level_form(context: &RequestContext, level: &CompatibilityLevel) -> Markup {
     )
 }
 
-fn deletion_form(context: &RequestContext, subject: &str, number: i64, versions: &[i64]) -> Markup {
+fn deletion_form(context: &RequestContext, subject: &str, number: i64, versions: &[i64]) -> Html {
     let options = [
         (number.to_string(), format!("Version {number}")),
         (String::new(), format!("The subject with {}", pluralize(versions.len(), "version"))),

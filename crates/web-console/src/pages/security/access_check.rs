@@ -1,7 +1,7 @@
 //! The permission checker: a form, and the result with the deciding ACL. The inputs are URL
 //! parameters.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{Acl, AclOperation, ResourceType};
 use ottla_cluster_view::permissions::{
     ALLOW_WITHOUT_ACL, AccessCheck, CLUSTER_NAME, Decision, SUPER_USERS, configured_settings,
@@ -21,7 +21,7 @@ pub(in crate::pages) async fn show(
     context: &RequestContext,
     acls: &[Acl],
     topic: Option<&str>,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let result = match parse_check(context, topic) {
         Ok(None) => html! {},
         Ok(Some(check)) => {
@@ -78,7 +78,7 @@ fn parse_check(
 }
 
 /// Renders the decision. `set` lists the authorizer settings configured on the broker, if known.
-fn render_decision(check: &AccessCheck, decision: &Decision, set: Option<&[String]>) -> Markup {
+fn render_decision(check: &AccessCheck, decision: &Decision, set: Option<&[String]>) -> Html {
     let may_be_set = |key: &str| set.is_none_or(|set| set.iter().any(|known| known == key));
     let is_uncertain = decision.has_no_acls && may_be_set(ALLOW_WITHOUT_ACL);
     let AccessCheck { principal, resource, name, .. } = check;

@@ -1,6 +1,6 @@
 //! Lists, adds and removes ACLs. Functions that are given a `topic` serve that topic's page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
@@ -34,7 +34,7 @@ pub(in crate::pages) fn show(
     mut acls: Vec<Acl>,
     topic: Option<&str>,
     authorized: AuthorizedOperations,
-) -> Markup {
+) -> Html {
     let is_empty = acls.is_empty();
     acls.retain(|acl| context.passes_filter(&acl.principal) || context.passes_filter(&acl.name));
     acls.sort_by(|left, right| (&left.principal, left).cmp(&(&right.principal, right)));
@@ -167,7 +167,7 @@ async fn exists(context: &RequestContext, acl: &Acl) -> Option<bool> {
     context.admin().describe_acls(&exact_filter(acl)).await.ok().map(|found| !found.is_empty())
 }
 
-fn fields(context: &RequestContext, topic: Option<&str>) -> Markup {
+fn fields(context: &RequestContext, topic: Option<&str>) -> Html {
     let permissions =
         [AclPermission::Allow, AclPermission::Deny].map(|item| (item.name(), permission(item)));
     let patterns = [
@@ -190,7 +190,7 @@ fn fields(context: &RequestContext, topic: Option<&str>) -> Markup {
     }
 }
 
-fn removal_form(acl: &Acl) -> Markup {
+fn removal_form(acl: &Acl) -> Html {
     let fields = [
         ("permission", acl.permission.name()),
         ("principal", &*acl.principal),

@@ -1,6 +1,6 @@
 //! Quotas for users, client IDs and IP addresses.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, rate};
@@ -38,7 +38,7 @@ type Quota = (QuotaEntity, String, f64);
 pub(super) async fn show(
     context: &RequestContext,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     if !authorized.may_allow(AclOperation::DescribeConfigs) {
         return Ok(html! { p.soft { "Quotas need DescribeConfigs on the cluster." } });
     }
@@ -166,7 +166,7 @@ async fn read(context: &RequestContext) -> Result<Vec<Quota>, PageError> {
     Ok(quotas)
 }
 
-fn removal_form(entity: &QuotaEntity, key: &str) -> Markup {
+fn removal_form(entity: &QuotaEntity, key: &str) -> Html {
     html! {
         @for (kind, name) in entity {
             input type="hidden" name="old.entity" value={ (kind) @if let Some(name) = name { "=" (name) } };

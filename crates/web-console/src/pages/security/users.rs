@@ -1,6 +1,6 @@
 //! SCRAM users. A submitted password is passed only to the admin client, which hashes it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, ScramAlteration, ScramCredentialInfo, ScramMechanism};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::permissions::ITERATIONS_DEFAULT;
@@ -21,7 +21,7 @@ pub(super) const DELETED: &str = "delete";
 pub(super) async fn show(
     context: &RequestContext,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let mut users = context.admin().describe_user_scram_credentials(&[]).await?;
     let is_empty = users.is_empty();
     users.retain(|(user, _)| context.passes_filter(&format!("User:{user}")));
@@ -131,7 +131,7 @@ pub(super) async fn delete(context: &RequestContext) -> PageResult {
     )
 }
 
-fn fields(context: &RequestContext) -> Markup {
+fn fields(context: &RequestContext) -> Html {
     // Default to the current user's mechanism, which the listener is known to support.
     let own =
         context.client().get("sasl.mechanism").and_then(|name| ScramMechanism::from_name(name));

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::flow::{
@@ -42,7 +42,7 @@ pub(super) async fn record_path(
     context: &RequestContext,
     topic: &Topic,
     record: &ConsumerRecord,
-) -> Markup {
+) -> Html {
     let mut flow = flow(context, topic).await;
     let (skipped, derived) =
         join(skipped_records(context, &flow), flow.derived(context.admin(), record)).await;
@@ -99,7 +99,7 @@ async fn skipped_records(
 fn derived_records(
     context: &RequestContext,
     DerivedRecords { found, notes: remarks }: &DerivedRecords,
-) -> Markup {
+) -> Html {
     html! {
         @if found.len() + remarks.len() > 0 { h3 { "Derived records" } }
         @for one in found {
@@ -123,7 +123,7 @@ async fn flow(context: &RequestContext, topic: &Topic) -> Flow {
     Flow::fetch(context.admin(), &context.services().await, &topic.name).await
 }
 
-async fn diagram(context: &RequestContext, topic: &Topic) -> Markup {
+async fn diagram(context: &RequestContext, topic: &Topic) -> Html {
     let (flow, producers) = join(flow(context, topic), producers(context, topic)).await;
     let has_table = topic.summary.features.has_table;
     html! {
@@ -159,7 +159,7 @@ async fn diagram(context: &RequestContext, topic: &Topic) -> Markup {
 }
 
 /// Renders the producers known to the partition leaders, most recently active first.
-async fn producers(context: &RequestContext, topic: &Topic) -> Markup {
+async fn producers(context: &RequestContext, topic: &Topic) -> Html {
     if !topic.authorized.may_allow(AclOperation::Read) {
         return html! { span.soft { "Producers are shown to users with Read on the topic." } };
     }
@@ -190,7 +190,7 @@ async fn producers(context: &RequestContext, topic: &Topic) -> Markup {
     }
 }
 
-fn reader(context: &RequestContext, reader: &Neighbor) -> Markup {
+fn reader(context: &RequestContext, reader: &Neighbor) -> Html {
     html! {
         li {
             (name(context, reader)) " " (state(&reader.state))
@@ -200,7 +200,7 @@ fn reader(context: &RequestContext, reader: &Neighbor) -> Markup {
     }
 }
 
-fn step(context: &RequestContext, reader: &Neighbor, status: &RecordStatus) -> Markup {
+fn step(context: &RequestContext, reader: &Neighbor, status: &RecordStatus) -> Html {
     let (class, message) = match status {
         RecordStatus::Read { committed_at_ms } => (
             "read",
@@ -233,7 +233,7 @@ fn step(context: &RequestContext, reader: &Neighbor, status: &RecordStatus) -> M
     }
 }
 
-fn name(context: &RequestContext, neighbor: &Neighbor) -> Markup {
+fn name(context: &RequestContext, neighbor: &Neighbor) -> Html {
     let (kind, address) = match neighbor.kind {
         NeighborKind::Group => ("Group ", context.urls().group(&neighbor.name)),
         NeighborKind::Query => ("Query ", context.urls().query(&neighbor.name)),
@@ -242,10 +242,10 @@ fn name(context: &RequestContext, neighbor: &Neighbor) -> Markup {
     html! { (kind) (link(&address, &neighbor.name)) }
 }
 
-fn rest(all: usize) -> Markup {
+fn rest(all: usize) -> Html {
     html! { @if all > NEIGHBORS_MAX { p.soft { (count(all - NEIGHBORS_MAX)) " more are not shown." } } }
 }
 
-fn gaps(flow: &Flow) -> Markup {
+fn gaps(flow: &Flow) -> Html {
     html! { @for gap in &flow.gaps { p.soft { (visible(gap)) } } }
 }

@@ -1,6 +1,6 @@
 //! A topic's Iceberg table: its name and its lag. Performs no I/O.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, duration, pluralize};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::topics::features::TableReport;
@@ -9,7 +9,7 @@ use super::Topic;
 use crate::request_context::RequestContext;
 
 /// Renders the table for the summary line.
-pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Markup {
+pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Html {
     let table = report(topic);
     html! {
         a href=(context.urls().page(&["topics", &topic.name, "flow"])) {
@@ -20,7 +20,7 @@ pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Markup {
 }
 
 /// Renders the table as a reader on the Flow tab.
-pub(super) fn reader(topic: &Topic) -> Markup {
+pub(super) fn reader(topic: &Topic) -> Html {
     let table = report(topic);
     let unreported = unreported_partitions(topic, &table);
     let waited_ms = table.lag_seconds.cast_signed().saturating_mul(1000);

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::future::{join3, join4};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, ElectionKind, NewPartitions, TopicRef};
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ErrorCode, TopicPartition};
@@ -106,7 +106,7 @@ fn list(
     topic: &Topic,
     shown: &[PartitionMetadata],
     statistics: &Statistics,
-) -> Markup {
+) -> Html {
     let key = |partition: &PartitionMetadata| {
         TopicPartition::new(Arc::clone(&topic.name), partition.partition)
     };
@@ -148,7 +148,7 @@ fn list(
     html! { (table("Partitions", head, rows)) @if has_object_storage { (storage::legend(&usages)) } }
 }
 
-fn replicas(partition: &PartitionMetadata, adding: &[i32]) -> Markup {
+fn replicas(partition: &PartitionMetadata, adding: &[i32]) -> Html {
     html! {
         @for (index, broker) in partition.replicas.iter().enumerate() {
             @if index > 0 { ", " }
@@ -160,7 +160,7 @@ fn replicas(partition: &PartitionMetadata, adding: &[i32]) -> Markup {
     }
 }
 
-async fn outages(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+async fn outages(context: &RequestContext, topic: &Topic) -> Result<Html, PageError> {
     const PARTITIONS_PER_RESPONSE: i32 = 2000;
     let mut offline = Vec::new();
     if topic.metadata.partitions.iter().any(|partition| partition.leader.is_none()) {
@@ -183,7 +183,7 @@ async fn producers(
     context: &RequestContext,
     topic: &Topic,
     led: &[TopicPartition],
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     if !topic.authorized.may_allow(AclOperation::Read) {
         return Ok(html! { p.soft { "Producers are shown to users who may read the topic." } });
     }
@@ -212,7 +212,7 @@ async fn producers(
     })
 }
 
-fn add_partitions_form(context: &RequestContext, topic: &Topic) -> Markup {
+fn add_partitions_form(context: &RequestContext, topic: &Topic) -> Html {
     context.collapsed_form("Add partitions", ADD, html! {
         p.full {
             "The topic has " (pluralize(topic.metadata.partitions.len(), "partition")) ". If you add partitions, keys will move: "
@@ -251,7 +251,7 @@ async fn add(context: &RequestContext, topic: &Topic) -> PageResult {
 }
 
 /// Renders the preferred leader election form, if an election is needed and the user is authorized.
-async fn election(context: &RequestContext, topic: &Topic) -> Markup {
+async fn election(context: &RequestContext, topic: &Topic) -> Html {
     let waiting = keys(topic, &topic.metadata.partitions, awaits_preferred_leader);
     let waiting: Vec<i32> = waiting.iter().map(|key| key.partition).collect();
     let is_offered = !waiting.is_empty()

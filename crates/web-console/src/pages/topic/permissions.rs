@@ -1,7 +1,7 @@
 //! `/topics/NAME/permissions`: the user's authorized operations, and the ACLs that match the topic
 //! by name, prefix or `*`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclFilter, AclOperation, ResourceType};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::permissions::{matching_filter, operation_name};
@@ -39,7 +39,7 @@ async fn entries(
     context: &RequestContext,
     name: &str,
     authorized: AuthorizedOperations,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let applying = matching_filter(ResourceType::Topic, name);
     // A permission check can also be decided by a cluster ACL.
     let needed = if context.parameter("may").is_some() { AclFilter::ANY } else { applying.clone() };

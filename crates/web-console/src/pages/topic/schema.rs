@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use futures_util::future::{try_join, try_join_all};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::services::registry::{self, naming};
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::text::visible;
@@ -30,7 +30,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
     Ok(response)
 }
 
-async fn subjects(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+async fn subjects(context: &RequestContext, topic: &Topic) -> Result<Html, PageError> {
     let service = &context.service(ServiceKind::Registry).await?;
     let all = registry::subjects(service).await?;
     let subjects = naming::subjects_of(service, &topic.name, &all).await;
@@ -58,7 +58,7 @@ async fn latest(
     context: &RequestContext,
     service: &Service,
     subject: &str,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let (version, level) =
         try_join(registry::version(service, subject, None), registry::level(service, subject))
             .await?;

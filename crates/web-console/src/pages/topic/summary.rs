@@ -1,7 +1,7 @@
 //! The summary line of a topic's pages, and the marks that it shares with the list of topics.
 
 use futures_util::future::{OptionFuture, join};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::TopicMetadata;
 use ottla_cluster_view::format::{count, pluralize};
@@ -72,7 +72,7 @@ pub(in crate::pages) async fn controller_view(
     with_timeout("ListPartitionReassignments", fetching).await.unwrap_or_default()
 }
 
-pub(super) fn line(context: &RequestContext, topic: &Topic) -> Markup {
+pub(super) fn line(context: &RequestContext, topic: &Topic) -> Html {
     let Summary { is_late, usage, features, controller, .. } = &topic.summary;
     html! {
         p.facts #summary data-late[*is_late] {
@@ -88,7 +88,7 @@ pub(super) fn line(context: &RequestContext, topic: &Topic) -> Markup {
 }
 
 /// Renders a badge for each feature of a topic in a list.
-pub(in crate::pages) fn badges(features: Features, is_protected: bool) -> Markup {
+pub(in crate::pages) fn badges(features: Features, is_protected: bool) -> Html {
     html! {
         @if features.validation.is_some() { " " span.badge { "validated" } }
         @if features.has_table { " " span.badge { "Iceberg" } }
@@ -97,7 +97,7 @@ pub(in crate::pages) fn badges(features: Features, is_protected: bool) -> Markup
 }
 
 /// Renders the replication factor and the worst state of the partitions.
-pub(in crate::pages) fn replication(topic: &TopicMetadata, controller: &ControllerView) -> Markup {
+pub(in crate::pages) fn replication(topic: &TopicMetadata, controller: &ControllerView) -> Html {
     let states =
         || topic.partitions.iter().map(|partition| controller.replication(&topic.name, partition));
     let worst = states().max().unwrap_or(Replication::InSync);

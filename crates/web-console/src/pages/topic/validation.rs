@@ -1,6 +1,6 @@
 //! A topic's schema validation: its rules and its rejections. Performs no I/O.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::count;
 use ottla_cluster_view::moves::format_names;
 use ottla_cluster_view::text::visible;
@@ -14,7 +14,7 @@ use crate::parts::values::time;
 use crate::request_context::RequestContext;
 
 /// Renders the number of rejected batches for the summary line, if there are any.
-pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Markup {
+pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Html {
     let figures = &topic.summary.figures;
     let rejected = figures.report.as_ref().map_or(0, |report| report.validation.invalid);
     html! {
@@ -28,7 +28,7 @@ pub(super) fn fact(context: &RequestContext, topic: &Topic) -> Markup {
 }
 
 /// Renders the section of the Schema tab, which is empty if the topic is not validated.
-pub(super) fn section(context: &RequestContext, topic: &Topic) -> Markup {
+pub(super) fn section(context: &RequestContext, topic: &Topic) -> Html {
     let figures = &topic.summary.figures;
     let missing = &figures.missing_brokers;
     html! {
@@ -58,7 +58,7 @@ fn rule(
     part: &str,
     strategy: Option<SubjectNameStrategy>,
     checks_content: bool,
-) -> Markup {
+) -> Html {
     let Some(strategy) = strategy else { return html! { "Not validated" } };
     html! {
         "The schema ID must be registered under "
@@ -71,7 +71,7 @@ fn rule(
     }
 }
 
-fn counts(context: &RequestContext, topic: &Topic, report: &ValidationReport) -> Markup {
+fn counts(context: &RequestContext, topic: &Topic, report: &ValidationReport) -> Html {
     html! {
         dt { "Accepted" } dd { (batches(report.valid)) }
         dt { "Rejected" } dd.warn[report.invalid > 0] { (batches(report.invalid)) }

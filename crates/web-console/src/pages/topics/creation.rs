@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_cluster_view::format::{bytes, duration, parse_bytes, parse_duration_ms};
 
@@ -20,7 +20,7 @@ const CLEANUP_POLICIES: [(&str, &str); 4] = [
     ("compact,delete", "Compact and delete"),
 ];
 
-pub(super) fn form(context: &RequestContext) -> Markup {
+pub(super) fn form(context: &RequestContext) -> Html {
     context.collapsed_form("New topic", CREATE, html! {
         (context.field("Name", "name", ""))
         (context.field("Partitions", "partitions", ""))

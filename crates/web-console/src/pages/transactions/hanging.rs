@@ -1,7 +1,7 @@
 //! Hanging transactions, which are open in a partition but unknown to all coordinators.
 //! `?topic=&partition=&offset=` shows one transaction and previews aborting it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::Topics;
 use ottla_client::{Error, TopicPartition};
@@ -22,7 +22,7 @@ pub(super) const ABORT: &str = "abort-hanging";
 /// Maximum number of transactions listed. The rest appear as these are aborted.
 const LISTED_MAX: usize = 100;
 
-pub(super) async fn list(context: &RequestContext) -> Result<Markup, PageError> {
+pub(super) async fn list(context: &RequestContext) -> Result<Html, PageError> {
     let image = context.admin().cluster().refresh(Topics::All).await?;
     let partitions = image.topics.values().flat_map(online_partitions).collect();
     let mut found = find_idle(context.admin(), partitions).await?;
@@ -41,7 +41,7 @@ pub(super) async fn list(context: &RequestContext) -> Result<Markup, PageError> 
     })
 }
 
-pub(super) async fn preview(context: &RequestContext) -> Result<Markup, PageError> {
+pub(super) async fn preview(context: &RequestContext) -> Result<Html, PageError> {
     let Some(IdleTransaction { transaction: part, end_offset, .. }) = find_hanging(context).await?
     else {
         return Ok(html! { p.empty { "No transaction is hanging at this offset." } });
@@ -105,7 +105,7 @@ async fn find_hanging(context: &RequestContext) -> Result<Option<IdleTransaction
     found.gap.map_or(Ok(hanging), |gap| Err(incomplete_check_error(gap)))
 }
 
-fn row(context: &RequestContext, item: &IdleTransaction) -> Markup {
+fn row(context: &RequestContext, item: &IdleTransaction) -> Html {
     let PartitionTransaction { partition: key, producer, start_offset } = &item.transaction;
     let page = context.urls().page(&["transactions"]).with("topic", &key.topic);
     let page = page.with("partition", key.partition).with("offset", start_offset);

@@ -68,7 +68,7 @@ impl Coordinator {
                         self.identity = self.identity.next().expect("the epoch is not exhausted");
                     }
                 }
-                Ok(CoordinatorResponse::Ended(Some(self.identity).filter(|_| self.version == 2)))
+                Ok(CoordinatorResponse::Ended((self.version == 2).then_some(self.identity)))
             }
         }
     }

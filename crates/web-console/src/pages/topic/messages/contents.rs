@@ -1,7 +1,7 @@
 //! A record's key, value and headers, for its own page and for an expanded row.
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::records::{Content, Field, Payload, Record};
 use ottla_cluster_view::text::{prefix, visible, visible_lines};
@@ -34,7 +34,7 @@ impl Extent {
     }
 
     /// Renders a heading. A record's page has a title above these headings, but a row does not.
-    fn heading(self, text: Markup) -> Markup {
+    fn heading(self, text: Html) -> Html {
         html! { @if self == Self::Brief { h2 { (text) } } @else { h3 { (text) } } }
     }
 }
@@ -44,8 +44,8 @@ pub(super) async fn contents(
     topic: &Topic,
     record: &Record,
     extent: Extent,
-    below_value: Markup,
-) -> Markup {
+    below_value: Html,
+) -> Html {
     let (value, key) = join(
         payload(context, topic, Field::Value, &record.value, extent),
         payload(context, topic, Field::Key, &record.key, extent),
@@ -60,7 +60,7 @@ async fn payload(
     field: Field,
     payload: &Payload,
     extent: Extent,
-) -> Markup {
+) -> Html {
     let schema = match payload.schema {
         Some((_, id)) => schema(context, &field.subject(&topic.name), id).await,
         None => html! {},
@@ -90,7 +90,7 @@ async fn payload(
 
 /// Divides a long text into blocks that the browser lays out only when they come into view. A
 /// single block of 100,000 lines takes seconds, and is laid out repeatedly while the page loads.
-fn in_blocks(text: &str) -> Markup {
+fn in_blocks(text: &str) -> Html {
     let mut block_bytes = 0;
     let mut blocks = text.split_inclusive(|character: char| {
         block_bytes += character.len_utf8();
@@ -119,7 +119,7 @@ fn start_of(content: &Content, extent: Extent) -> (String, Option<usize>) {
 }
 
 /// Renders a schema's subject and version, preferring the topic's own subject.
-async fn schema(context: &RequestContext, own_subject: &str, id: i32) -> Markup {
+async fn schema(context: &RequestContext, own_subject: &str, id: i32) -> Html {
     let versions = match context.registry_for_records() {
         Some(registry) => {
             registry.get(&format!("/schemas/ids/{id}/versions")).await.unwrap_or_default()
@@ -138,7 +138,7 @@ async fn schema(context: &RequestContext, own_subject: &str, id: i32) -> Markup 
     }
 }
 
-fn headers(record: &Record, extent: Extent) -> Markup {
+fn headers(record: &Record, extent: Extent) -> Html {
     let shown = record.headers.len().min(extent.limit(BRIEF_HEADERS_MAX));
     let truncated = |text: &str| {
         let start = prefix(text, extent.limit(BRIEF_HEADER_BYTES_MAX));

@@ -2,7 +2,7 @@
 //! its fields select and its preview has counted.
 
 use axum::response::{IntoResponse as _, Redirect};
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::format::{count, pluralize};
@@ -127,7 +127,7 @@ pub(super) async fn submit(context: &RequestContext, topic: &Topic) -> PageResul
     )
 }
 
-async fn preview(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+async fn preview(context: &RequestContext, topic: &Topic) -> Result<Html, PageError> {
     let source = source(context, topic)?;
     let before = Selection::read(context, "")?.before;
     let ranges = source.ranges().await;

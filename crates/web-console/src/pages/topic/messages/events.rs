@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::{LiveReader, RecordCounts, Sample};
 use tokio::time::Instant;
@@ -35,7 +35,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
 }
 
 /// Renders the live view's status line.
-pub(super) fn live_progress(counts: RecordCounts, lag: i64) -> Markup {
+pub(super) fn live_progress(counts: RecordCounts, lag: i64) -> Html {
     html! {
         span {
             b { "Live" } ": "
@@ -93,10 +93,11 @@ async fn follow(query: Query, mut rows: Rows, sender: ChunkSender) -> Result<(),
             edits.push(Edit::Prepend(ROWS, new_topic_divider()));
         }
         let progress = html! { (live_progress(selector.counts, live.lag())) (rows::warnings(live.gaps(), &selector)) };
-        if progress.0 != last_status
+        let status = progress.clone().into_string();
+        if status != last_status
             && last_status_at.is_none_or(|instant| instant.elapsed() >= PROGRESS_INTERVAL)
         {
-            last_status = progress.0.clone();
+            last_status = status;
             last_status_at = Some(Instant::now());
             edits.push(Edit::Fill(PROGRESS, progress));
         }
@@ -107,7 +108,7 @@ async fn follow(query: Query, mut rows: Rows, sender: ChunkSender) -> Result<(),
     }
 }
 
-fn new_topic_divider() -> Markup {
+fn new_topic_divider() -> Html {
     html! {
         tr { td.warn.record-value colspan="6" {
             "The topic was deleted and created again. The records below are from the deleted topic."
@@ -115,7 +116,7 @@ fn new_topic_divider() -> Markup {
     }
 }
 
-fn newest_first(sample: &Sample<Markup>) -> Markup {
+fn newest_first(sample: &Sample<Html>) -> Html {
     html! {
         @if sample.stride > 1 {
             tr { td.warn.record-value colspan="6" {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::format::{count, format_timestamp};
 use ottla_cluster_view::records::{RecordCounts, Search, Selector, Source, StartPosition};
@@ -51,7 +51,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
     })
 }
 
-fn search_form(context: &RequestContext, topic: &Topic) -> Markup {
+fn search_form(context: &RequestContext, topic: &Topic) -> Html {
     let may_read = topic.authorized.may_allow(AclOperation::Read);
     let is_live = is_live(context);
     html! {
@@ -75,7 +75,7 @@ fn search_form(context: &RequestContext, topic: &Topic) -> Markup {
     }
 }
 
-fn choices(context: &RequestContext, topic: &Topic) -> Markup {
+fn choices(context: &RequestContext, topic: &Topic) -> Html {
     html! {
         @if !is_live(context) {
             label.field {
@@ -103,7 +103,7 @@ pub(super) fn partitions(topic: &Topic, none: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Html, PageError> {
     let query = Query::from_request(context, topic)?;
     let source = query.source.clone();
     let start = query.start;
@@ -153,7 +153,7 @@ async fn no_records(
     topic: &Topic,
     source: &Source,
     start: StartPosition,
-) -> Result<Markup, PageError> {
+) -> Result<Html, PageError> {
     let Some(last) = Search::first(source, StartPosition::Newest).await? else {
         return Ok(html! {
             "No records yet" @if source.partition.is_some() { " in this partition" } "."
@@ -176,7 +176,7 @@ async fn no_records(
 }
 
 /// Renders links to bulk actions.
-fn bulk_actions(context: &RequestContext, topic: &Topic) -> Markup {
+fn bulk_actions(context: &RequestContext, topic: &Topic) -> Html {
     let may_read = topic.authorized.may_allow(AclOperation::Read);
     let file = |kind| with_search(context, subpage_url(context, topic, "export")).with("as", kind);
     html! {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{Cluster, Producer, ProducerConfig, ProducerRecord, RecordHeader};
 use ottla_cluster_view::format::{count, pluralize};
@@ -38,7 +38,7 @@ const DELIVERY_HEADER_PREFIXES: [&str; 8] = [
     "__dlq.errors.",
 ];
 
-pub(super) fn form(context: &RequestContext, topic: &Topic) -> Markup {
+pub(super) fn form(context: &RequestContext, topic: &Topic) -> Html {
     let here = context.current_url().without(PRODUCE);
     let formats =
         [("", "The topic's schema, or text"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
@@ -118,7 +118,7 @@ pub(super) async fn send(context: &RequestContext, topic: &Topic) -> PageResult 
 }
 
 /// Renders the form that produces a byte-for-byte copy of a record.
-pub(super) fn repeat_form(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
+pub(super) fn repeat_form(context: &RequestContext, topic: &Topic, record: &Record) -> Html {
     let is_masked = !context.config().masks.for_topic(&topic.name).is_empty();
     let may_write = context.may_change(topic.authorized, AclOperation::Write);
     if is_masked && !may_write {

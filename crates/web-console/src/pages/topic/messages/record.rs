@@ -3,7 +3,7 @@
 
 use axum::http::StatusCode;
 use futures_util::future::join;
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::format::{count, pluralize};
@@ -74,7 +74,7 @@ async fn decode(
     Ok(selector.select(consumed).await?.expect("an empty filter matches every record"))
 }
 
-fn ambiguity_warning(consumed: &ConsumerRecord, record: &Record) -> Markup {
+fn ambiguity_warning(consumed: &ConsumerRecord, record: &Record) -> Html {
     let is_parsed = matches!(record.value.content, Content::Json(_));
     html! {
         @if is_parsed && consumed.value.as_deref().is_some_and(is_ambiguous_json) {
@@ -83,7 +83,7 @@ fn ambiguity_warning(consumed: &ConsumerRecord, record: &Record) -> Markup {
     }
 }
 
-fn uncommitted_warning() -> Markup {
+fn uncommitted_warning() -> Html {
     html! {
         p.warn { "This record is not committed: its transaction was aborted, or it is blocked by an \
              open transaction." }
@@ -126,7 +126,7 @@ pub(super) async fn find(
     .hint(hint))
 }
 
-fn facts(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
+fn facts(context: &RequestContext, topic: &Topic, record: &Record) -> Html {
     let from_here = context
         .urls()
         .topic(&topic.name)
@@ -145,7 +145,7 @@ fn facts(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
     }
 }
 
-fn formats(context: &RequestContext, topic: &Topic) -> Markup {
+fn formats(context: &RequestContext, topic: &Topic) -> Html {
     html! {
         @if context.config().masks.for_topic(&topic.name).is_empty() {
             p.facts {

@@ -1,6 +1,6 @@
-//! Markup for record rows and status lines, shared by the page and its event stream.
+//! Html for record rows and status lines, shared by the page and its event stream.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_client::Uuid;
 use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::records::{Content, Payload, Record, Search, Selector, StartPosition};
@@ -46,11 +46,11 @@ impl Rows {
         }
     }
 
-    pub(super) fn all(&self, records: &[Record]) -> Markup {
+    pub(super) fn all(&self, records: &[Record]) -> Html {
         html! { @for record in records { (self.row(record)) } }
     }
 
-    pub(super) fn row(&self, record: &Record) -> Markup {
+    pub(super) fn row(&self, record: &Record) -> Html {
         let record_url = self.urls.record(&self.topic, record.partition, record.offset);
         let record_url = with_format(record_url, &self.format).with(TOPIC_ID, self.topic_id);
         let expanded_url =
@@ -77,7 +77,7 @@ impl Rows {
         search: &Search,
         selector: &Selector,
         start: StartPosition,
-    ) -> Markup {
+    ) -> Html {
         let is_full = selector.counts.matched >= ROWS_MAX as u64;
         let next = html! {
             a.button href=(self.list.clone().with(CURSOR, search.cursor()).with(TOPIC_ID, self.topic_id)) {
@@ -94,7 +94,7 @@ impl Rows {
 }
 
 /// Renders the table. Events may add rows to its body.
-pub(super) fn table(rows: Markup) -> Markup {
+pub(super) fn table(rows: Html) -> Html {
     html! {
         table.records aria-label="Messages" {
             thead { tr {
@@ -107,7 +107,7 @@ pub(super) fn table(rows: Markup) -> Markup {
 }
 
 /// Renders a search's progress line.
-pub(super) fn progress(search: &Search, selector: &Selector, start: StartPosition) -> Markup {
+pub(super) fn progress(search: &Search, selector: &Selector, start: StartPosition) -> Html {
     let counts = selector.counts;
     let is_searching = !search.is_done() && counts.matched < ROWS_MAX as u64;
     html! {
@@ -126,11 +126,11 @@ pub(super) fn progress(search: &Search, selector: &Selector, start: StartPositio
 }
 
 /// Renders the reasons why records may be missing.
-pub(super) fn warnings(gaps: Vec<String>, selector: &Selector) -> Markup {
+pub(super) fn warnings(gaps: Vec<String>, selector: &Selector) -> Html {
     html! { @for sentence in gaps.into_iter().chain(selector.warnings()) { " " span.warn { (truncate(&sentence)) } } }
 }
 
-fn cell(part: &Payload, record_url: &PageUrl) -> Markup {
+fn cell(part: &Payload, record_url: &PageUrl) -> Html {
     let text = part.content.text();
     html! {
         @if let Some(problem) = &part.error { span.warn title=(truncate(problem)) { "not decoded" } " " }

@@ -1,6 +1,6 @@
 //! A histogram of records over time. Clicking a bar shows the records starting at that time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use ottla_cluster_view::format::{count, duration, format_timestamp, pluralize};
 use ottla_cluster_view::records::{StartPosition, Timeline, timeline};
 
@@ -15,7 +15,7 @@ const WIDTH: usize = 10;
 const HEIGHT: i64 = 40;
 
 /// Renders the histogram, or nothing if it is unavailable. The search below it reports any error.
-pub(super) async fn bars(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+pub(super) async fn bars(context: &RequestContext, topic: &Topic) -> Result<Html, PageError> {
     let found = match source(context, topic) {
         Ok(source) if !is_live(context) => timeline(&source, context.now_ms()).await,
         _ => None,
@@ -27,7 +27,7 @@ fn figure(
     context: &RequestContext,
     topic: &Topic,
     Timeline { start_ms, step_ms, counts }: &Timeline,
-) -> Markup {
+) -> Html {
     let max = counts.iter().copied().max().unwrap_or_default().max(1);
     let list = with_search(context, context.urls().topic(&topic.name));
     let chosen = StartPosition::parse(context.text("from"), context.now_ms());
