@@ -23,6 +23,8 @@ const TABLES_MAX: usize = 16 * CACHED_TABLES_MAX;
 const IGNORABLE: u16 = 0x80;
 /// Flag for the last rows event of a statement.
 const ENDS_STATEMENT: u16 = 1;
+/// Rows event flag for a session with `foreign_key_checks=0`.
+const NO_FOREIGN_KEY_CHECKS: u16 = 2;
 
 /// Event types. MariaDB-specific types start at 160.
 const QUERY: u8 = 2;
@@ -209,7 +211,9 @@ impl Decoder {
     fn rows(&mut self, kind: u8, change: Change, bytes: &Bytes) -> Result<Body, Malformed> {
         let mut cursor = Cursor(bytes);
         let id = cursor.number(6)?;
-        let ends_statement = cursor.u16()? & ENDS_STATEMENT != 0;
+        let flags = cursor.u16()?;
+        let ends_statement = flags & ENDS_STATEMENT != 0;
+        let checks_foreign_keys = flags & NO_FOREIGN_KEY_CHECKS == 0;
         if matches!(kind, 30..=32 | PARTIAL_UPDATE | 169..=171) {
             // Version 2 has partition data here. Its length includes the length field.
             let length = cursor.u16()?.checked_sub(2).ok_or(Malformed)?;
@@ -227,7 +231,15 @@ impl Decoder {
         match table {
             Some(table) if table.columns.len() == column_count => {
                 let is_partial = kind == PARTIAL_UPDATE;
-                Ok(Body::Rows(Rows { table, change, ends_statement, is_partial, present, images }))
+                Ok(Body::Rows(Rows {
+                    table,
+                    change,
+                    ends_statement,
+                    checks_foreign_keys,
+                    is_partial,
+                    present,
+                    images,
+                }))
             }
             // Such an event only marks the end of a statement.
             None if images.is_empty() => Ok(Body::Other(kind)),

@@ -10,6 +10,8 @@ use crate::client::cursor::{Cursor, Malformed, text};
 /// Bits of `sql_mode`.
 const ANSI_QUOTES: u64 = 1 << 2;
 const NO_BACKSLASH_ESCAPES: u64 = 1 << 20;
+const STRICT_TRANS_TABLES: u64 = 1 << 21;
+const STRICT_ALL_TABLES: u64 = 1 << 22;
 
 /// Status variable codes, in the order in which they appear. Later variables are ignored.
 const FLAGS: u8 = 0;
@@ -79,6 +81,11 @@ impl Query {
     /// Returns true if double quotes delimit identifiers rather than strings.
     pub fn has_ansi_quotes(&self) -> bool {
         self.sql_mode & ANSI_QUOTES != 0
+    }
+
+    /// Returns true if the server rejects a value that does not fit its column.
+    pub fn is_strict(&self) -> bool {
+        self.sql_mode & (STRICT_TRANS_TABLES | STRICT_ALL_TABLES) != 0
     }
 
     /// Returns true if a backslash in a string starts an escape sequence.

@@ -29,6 +29,8 @@ pub struct Rows {
     pub change: Change,
     /// True for the last rows event of a statement.
     pub ends_statement: bool,
+    /// False if the session had `foreign_key_checks=0`, which also disables cascades.
+    pub checks_foreign_keys: bool,
     /// True for an update that may contain JSON diffs instead of whole documents.
     pub(super) is_partial: bool,
     /// Bitmap of the columns in an image; an update has two.

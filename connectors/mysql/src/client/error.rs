@@ -27,6 +27,10 @@ const TRANSIENT: &[&[u16]] = &[
 const ROW_ERROR_CODES: [u16; 12] =
     [1153, 1265, 1300, 1364, 1366, 1526, 1644, 1906, 3105, 3819, 3854, 3988];
 
+/// Codes of other errors whose message quotes a value: an invalid argument or date, a failed
+/// conversion between character sets, and a syntax error.
+const QUOTING_CODES: [u16; 4] = [1411, 1525, 1977, 1064];
+
 /// Error code for any failure to send the binary log.
 const CANNOT_SEND_LOG: u16 = 1236;
 
@@ -96,6 +100,20 @@ impl MySqlError {
         matches!(self.state().get(..2), Some("22" | "23")) || ROW_ERROR_CODES.contains(&self.code())
     }
 
+    /// Removes the server's message if it may quote a row's values, so that the error can appear in
+    /// a status or a log.
+    #[must_use]
+    pub fn without_values(mut self) -> MySqlError {
+        let may_have_values = self.is_row_error() || QUOTING_CODES.contains(&self.code());
+        if may_have_values && let MySqlError::Server { state, message, .. } = &mut self {
+            let cause =
+                if state == "42000" { "the SQL is invalid" } else { "a value was rejected" };
+            *message =
+                format!("{cause}; the server's message is omitted because it may quote a row");
+        }
+        self
+    }
+
     /// Returns true if the server cannot send its binlog from the requested position or GTIDs.
     pub fn is_position_lost(&self) -> bool {
         // MySQL uses the same code when another replica connects with the same `server_id`.
@@ -138,3 +156,24 @@ impl fmt::Display for MySqlError {
 }
 
 impl std::error::Error for MySqlError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_messages_that_may_quote_a_row_are_omitted() {
+        for (code, state, is_kept) in [
+            (1062, "23000", false),
+            (1525, "HY000", false),
+            (1064, "42000", false),
+            (1146, "42S02", true),
+        ] {
+            let error =
+                MySqlError::Server { code, state: state.to_owned(), message: "'x'".to_owned() };
+            let text = error.without_values().to_string();
+            assert_eq!(text.contains("'x'"), is_kept, "{text}");
+            assert!(text.contains(&code.to_string()), "{text}");
+        }
+    }
+}

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::ddl::{Body, Clause, Statement, apply_clauses};
 use super::definition::{Definition, TableName};
+use super::lineage::{Lineage, Lineages};
 use crate::client::quoted_name;
 
 /// Tables and databases.
@@ -22,6 +23,7 @@ pub struct Catalog {
     /// Each database's character set.
     databases: BTreeMap<String, Option<String>>,
     tables: BTreeMap<TableName, Arc<Definition>>,
+    pub lineages: Lineages,
 }
 
 /// The part of a DDL statement that affects one table or database.
@@ -41,6 +43,7 @@ pub struct TableChange {
     pub previous: Option<TableName>,
     /// `None` if the table was dropped or its definition is unknown.
     pub definition: Option<Arc<Definition>>,
+    pub lineage: Lineage,
 }
 
 impl SchemaChange {
@@ -64,43 +67,53 @@ impl Catalog {
         self.tables.get(&self.folded(name))
     }
 
+    pub fn lineage(&self, name: &TableName) -> Lineage {
+        self.lineages.of(&self.folded(name))
+    }
+
     /// Returns the names of the tables that have a definition.
     pub fn names(&self) -> impl Iterator<Item = &TableName> {
         self.tables.keys()
+    }
+
+    /// Returns the names of a database's tables that have a definition.
+    pub fn names_in(&self, database: &str) -> impl Iterator<Item = &TableName> + use<'_> {
+        let database = self.fold(database);
+        self.names().filter(move |name| name.database == database)
+    }
+
+    /// Returns true if the last table with this name has been renamed.
+    pub fn was_renamed(&self, name: &TableName) -> bool {
+        self.lineages.was_renamed(&self.folded(name))
     }
 
     /// Applies a parsed statement whose text is `ddl`, and returns the resulting changes.
     pub fn apply(&mut self, statement: Statement, ddl: &str) -> Vec<SchemaChange> {
         let database = match statement {
             Statement::CreateTable { name, if_not_exists, body } => {
-                let definition = match (self.table(&name), body) {
-                    (Some(known), _) if if_not_exists => Some(Arc::clone(known)),
-                    (_, Body::Like(other)) => self.table(&other).cloned(),
+                let (definition, lineage) = match (self.table(&name), body) {
+                    (Some(known), _) if if_not_exists => {
+                        (Some(Arc::clone(known)), self.lineage(&name))
+                    }
+                    (_, Body::Like(other)) => {
+                        (self.table(&other).cloned(), self.lineage_of_copy(&name, &other))
+                    }
                     (_, Body::Clauses(clauses)) => {
-                        self.alter(&name, &Definition::default(), clauses)
+                        (self.alter(&name, &Definition::default(), clauses), self.lineage(&name))
                     }
                 };
-                return vec![self.change("CREATE", &name, None, definition, ddl.to_owned())];
+                let ddl = ddl.to_owned();
+                return vec![self.change("CREATE", &name, None, definition, lineage, ddl)];
             }
             Statement::AlterTable { name, to, clauses } => {
-                if let Ok([Clause::UnloggedRows(operation)]) = clauses.as_deref()
-                    && let Some(other) = operation.other_table.as_ref()
-                    && operation.creates_other_table
-                {
-                    let definition = self.table(&name).cloned();
-                    return vec![self.change("CREATE", other, None, definition, ddl.to_owned())];
-                }
-                let known = self.table(&name);
-                let definition = known.and_then(|known| self.alter(&name, known, clauses));
-                let (current, previous) = to.as_ref().map_or((&name, None), |to| (to, Some(&name)));
-                return vec![self.change("ALTER", current, previous, definition, ddl.to_owned())];
+                return self.alter_table(&name, to.as_ref(), clauses, ddl);
             }
             Statement::RenameTables(pairs) => {
                 let rename = |(from, to): &(TableName, TableName)| {
                     let own = format!("RENAME TABLE {} TO {}", to_sql(from), to_sql(to));
                     let ddl = if pairs.len() == 1 { ddl.to_owned() } else { own };
                     let definition = self.table(from).cloned();
-                    self.change("ALTER", to, Some(from), definition, ddl)
+                    self.change("ALTER", to, Some(from), definition, self.lineage(from), ddl)
                 };
                 return pairs.iter().map(rename).collect();
             }
@@ -108,7 +121,8 @@ impl Catalog {
                 let keyword =
                     if ddl.contains("IF EXISTS") { "DROP TABLE IF EXISTS" } else { "DROP TABLE" };
                 let remove = |name: &TableName| {
-                    self.change("DROP", name, None, None, format!("{keyword} {}", to_sql(name)))
+                    let ddl = format!("{keyword} {}", to_sql(name));
+                    self.change("DROP", name, None, None, self.lineage(name), ddl)
                 };
                 return names.iter().map(remove).collect();
             }
@@ -116,6 +130,44 @@ impl Catalog {
             other => self.apply_to_database(other),
         };
         database.iter().map(|database| SchemaChange::for_database(database, ddl)).collect()
+    }
+
+    fn alter_table(
+        &mut self,
+        name: &TableName,
+        to: Option<&TableName>,
+        clauses: Result<Vec<Clause>, String>,
+        ddl: &str,
+    ) -> Vec<SchemaChange> {
+        let mut changes = Vec::new();
+        if let Ok([Clause::UnloggedRows(operation)]) = clauses.as_deref()
+            && let Some(other) = operation.other_table.as_ref()
+        {
+            // The other table receives the rows of a partition.
+            let lineage = self.lineage_of_copy(other, name);
+            if operation.creates_other_table {
+                let definition = self.table(name).cloned();
+                return vec![self.change("CREATE", other, None, definition, lineage, ddl.into())];
+            }
+            if lineage != self.lineage(other) {
+                let definition = self.table(other).cloned();
+                changes.push(self.change("ALTER", other, None, definition, lineage, ddl.into()));
+            }
+        }
+        let mut lineage = self.lineage(name);
+        let renames: Vec<_> = clauses.iter().flatten().filter_map(Clause::renamed_column).collect();
+        lineage.aliases.rename_columns(&renames);
+        let definition = self.table(name).and_then(|known| self.alter(name, known, clauses));
+        if let (Some(old), Some(new)) = (self.table(name), &definition) {
+            lineage.alter_columns(old, new);
+        }
+        let (current, previous) = to.map_or((name, None), |to| (to, Some(name)));
+        changes.push(self.change("ALTER", current, previous, definition, lineage, ddl.to_owned()));
+        changes
+    }
+
+    fn lineage_of_copy(&self, name: &TableName, original: &TableName) -> Lineage {
+        self.lineages.of_copy(&self.folded(name), &self.folded(original))
     }
 
     /// Applies a database-level statement and returns the database name, which is empty for a
@@ -149,9 +201,9 @@ impl Catalog {
     }
 
     fn empty(&mut self, database: &str) {
-        let database = self.fold(database);
-        self.tables.retain(|name, _| name.database != database);
-        self.databases.remove(&database);
+        let names: Vec<_> = self.names_in(database).cloned().collect();
+        names.into_iter().for_each(|name| self.remove(name));
+        self.databases.remove(&self.fold(database));
     }
 
     fn alter(
@@ -178,24 +230,42 @@ impl Catalog {
         name: &TableName,
         previous: Option<&TableName>,
         definition: Option<Arc<Definition>>,
+        mut lineage: Lineage,
         ddl: String,
     ) -> SchemaChange {
         let name = self.folded(name);
         let previous = previous.map(|name| self.folded(name));
         let database = name.database.clone();
-        let change = TableChange { kind, name, previous, definition };
+        if let Some(previous) = &previous {
+            lineage = self.lineages.after_rename(lineage, previous, &name);
+        }
+        let change = TableChange { kind, name, previous, definition, lineage };
         self.set(&change);
         SchemaChange { database, ddl, table: Some(change) }
     }
 
     /// Stores the result of a table change.
     pub fn set(&mut self, change: &TableChange) {
-        for name in change.previous.iter().chain([&change.name]) {
-            self.tables.remove(&self.folded(name));
+        if let Some(previous) = &change.previous {
+            self.remove(self.folded(previous));
+            self.lineages.mark_renamed(self.folded(previous));
         }
-        if let Some(definition) = &change.definition {
-            self.tables.insert(self.folded(&change.name), Arc::clone(definition));
+        let name = self.folded(&change.name);
+        // `DROP TABLE IF EXISTS` can name a table that has never existed.
+        let is_void = change.definition.is_none() && change.lineage == Lineage::default();
+        if is_void && !self.tables.contains_key(&name) {
+            return;
         }
+        self.lineages.set(name.clone(), change.lineage.clone());
+        match &change.definition {
+            Some(definition) => _ = self.tables.insert(name, Arc::clone(definition)),
+            None => self.remove(name),
+        }
+    }
+
+    fn remove(&mut self, name: TableName) {
+        self.tables.remove(&name);
+        self.lineages.vacate(name, |name| self.tables.contains_key(name));
     }
 }
 

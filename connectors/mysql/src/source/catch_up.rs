@@ -1,8 +1,9 @@
 //! Streams the changes made between an interrupted snapshot and the next snapshot.
 //!
-//! The topics contain rows from the interrupted snapshot, and the new snapshot would not report the
-//! rows deleted since then. The binlog between the two snapshots is therefore read before the new
-//! snapshot's rows. Meanwhile, offsets still indicate that a snapshot is in progress.
+//! The topics contain rows from the interrupted snapshot, and deletes derived from a topic cannot
+//! cover a table without a key or with a custom `SELECT`. The binlog between the two snapshots is
+//! therefore read before the new snapshot's rows. Meanwhile, offsets still indicate that a snapshot
+//! is in progress.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
@@ -26,10 +27,7 @@ impl Reader {
             match self.read_up_to(end).await {
                 Err(error) if !error.is_retriable() => warnings::skipped(
                     "interrupted snapshot",
-                    format!(
-                        "rows that were deleted before the new snapshot may stay in the topics: \
-                     {error}"
-                    ),
+                    format!("the new snapshot replaces changes that cannot be read: {error}"),
                 ),
                 outcome => return outcome,
             }

@@ -8,8 +8,9 @@ use ottla_connect_api::data::Value;
 use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
+use ottla_connectors_cdc::removals::Scope;
 
-use super::catalog::{SchemaChange, to_sql};
+use super::catalog::SchemaChange;
 use super::config::SnapshotMode;
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
@@ -20,7 +21,7 @@ use super::stream::StreamState;
 use super::transaction::{Content, Item, Transaction};
 use super::{server, table_map};
 use crate::binlog::{Change, Header, Rows, TableMap, Value as Cell};
-use crate::client::{failed, quoted_name};
+use crate::client::failed;
 
 /// Each table's latest table map and event builder, by database and name. The builder is `None` if
 /// the table is not captured.
@@ -103,6 +104,9 @@ impl Reader {
         let known = log.tables.get(&map.database).and_then(|tables| tables.get(&map.table));
         if let Some((_, table)) = known.filter(|(last, _)| Arc::ptr_eq(last, map)) {
             return Ok(table.clone());
+        }
+        if std::mem::take(&mut log.has_unchecked_columns) {
+            self.config.check_hidden_columns(&self.catalog)?;
         }
         let table = self.table_of(map).await?.map(Arc::new);
         let tables = log.tables.entry(map.database.clone()).or_default();
@@ -191,7 +195,7 @@ impl Reader {
     /// skipped.
     async fn table_of(&mut self, map: &TableMap) -> Result<Option<Table>, ConnectError> {
         let name = self.catalog.folded(&TableName::new(&map.database, &map.table));
-        if !self.config.has_table(&name) {
+        if !self.config.captures(&name, &self.catalog) {
             return Ok(None);
         }
         let recovers = self.config.snapshot_mode == SnapshotMode::Recovery;
@@ -202,8 +206,14 @@ impl Reader {
             };
         let reason = match definition {
             Ok(definition) => {
-                return match Table::new(&self.config, &self.sources, &name, &definition, Some(map))
-                {
+                return match Table::new(
+                    &self.config,
+                    &self.sources,
+                    &self.catalog,
+                    &name,
+                    &definition,
+                    Some(map),
+                ) {
                     Ok(table) => Ok(Some(table)),
                     // A configuration error, such as a mask that cannot be applied, is never
                     // skipped.
@@ -271,10 +281,15 @@ impl Reader {
         statement: Statement,
         sql: &str,
     ) -> Result<(), ConnectError> {
-        if !origin.transaction.is_excluded {
-            self.unlogged_rows(&statement).await?;
+        // `CREATE TABLE … SELECT` logs its rows in the same transaction.
+        let index = origin.transaction.is_open.then_some(origin.index);
+        let is_sent = index.is_some_and(|index| index < self.position.event);
+        let mut affected = Vec::new();
+        if !origin.transaction.is_excluded && !is_sent {
+            affected = self.affected_tables(&statement).await?;
         }
         let changes = match statement {
+            Statement::Truncate(_) if is_sent => return Ok(()),
             Statement::Truncate(name) => return self.truncate(origin, &name),
             Statement::Rows(targets) => return self.statement_rows(origin, &targets),
             statement => self.catalog.apply(statement, sql),
@@ -283,6 +298,7 @@ impl Reader {
             return Ok(());
         }
         log.tables.clear();
+        log.has_unchecked_columns = true;
         self.invalidate_changed_chunks(&changes);
         self.handle_renames(&changes);
         self.check_changed_tables(log, &changes)?;
@@ -292,68 +308,16 @@ impl Reader {
         let recorded_position =
             Position { pos, is_snapshotting: false, ..self.position.transaction_start() };
         self.record(&changes, &recorded_position).await?;
-        // `CREATE TABLE … SELECT` logs its rows in the same transaction.
-        let index = origin.transaction.is_open.then_some(origin.index);
-        if index.is_none_or(|index| index >= self.position.event) {
+        if !is_sent {
             let source = origin.transaction.source(origin.header, log.annotation.as_deref());
             let source = Source { thread: None, ..source };
             changes.iter().for_each(|change| self.add_schema_event(change, &source));
+            let source = Source { query: None, ..source };
+            affected.into_iter().for_each(|table| self.follow(table, &source));
             self.position.event = index.map_or(0, |index| index + 1);
             self.position.row = 0;
         }
         Ok(())
-    }
-
-    /// Handles partition and tablespace operations, whose rows are not logged. They fail the task
-    /// by default only if the altered table has received rows, because routine maintenance removes
-    /// or archives rows.
-    async fn unlogged_rows(&self, statement: &Statement) -> Result<(), ConnectError> {
-        let Some((altered, operation)) = statement.unlogged_rows() else { return Ok(()) };
-        let tables = [altered].into_iter().chain(&operation.other_table);
-        for name in tables.filter(|name| self.config.has_table(&self.catalog.folded(name))) {
-            if name == altered
-                && operation.adds_rows
-                && self.may_have_rows(name, operation.partition.as_deref()).await?
-            {
-                self.skip_unreadable(ConnectError::connect(format!(
-                    "a partition or tablespace operation has added rows to table {name} without \
-                     logging them, so they have no events"
-                )))?;
-            } else {
-                let message = format!(
-                    "a partition or tablespace operation has moved or removed rows of table {name} \
-                     without logging them, so these changes have no events"
-                );
-                let is_skipped =
-                    operation.is_truncation && self.config.cdc.skips(Operation::Truncate);
-                if self.config.unreadable.is_strict() && !is_skipped {
-                    self.skip_unreadable(ConnectError::connect(&message))?;
-                }
-                self.report_skipped(&format!("unlogged rows of {name}"), &message);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns false if a table or its partition is now empty, or no longer exists.
-    async fn may_have_rows(
-        &self,
-        name: &TableName,
-        partition: Option<&str>,
-    ) -> Result<bool, ConnectError> {
-        let partition = partition.map(|name| format!(" PARTITION ({})", quoted_name(name)));
-        let sql =
-            format!("SELECT 1 FROM {}{} LIMIT 1", to_sql(name), partition.unwrap_or_default());
-        let mut queries = self.connect().await?;
-        let rows = queries.query(&sql).await;
-        queries.close().await;
-        match rows {
-            Ok(rows) => Ok(!rows.is_empty()),
-            Err(error) if error.is_transient() => {
-                Err(error.into_connect("cannot read a partition"))
-            }
-            Err(error) => Ok(server::is_denied(&error)),
-        }
     }
 
     /// Handles row changes that were logged in statement format, which cannot become events.
@@ -404,23 +368,29 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         let mut has_new_name = false;
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
-            if self.config.has_table(&table.name) {
-                has_new_name |= table.kind == "CREATE" || table.previous.is_some();
-                log.changed.push(table.name.clone());
-            }
+            has_new_name |= self.config.has_table(&table.name)
+                && (table.kind == "CREATE" || table.previous.is_some());
+            table.previous.iter().chain([&table.name]).for_each(|name| log.activity.altered(name));
         }
         if has_new_name { self.config.check_topics(self.catalog.names()) } else { Ok(()) }
     }
 
     /// Clears cached lookups for changed tables, and warns if an uncaptured table is renamed to a
-    /// captured table's name.
+    /// captured table's name and no snapshot may read it.
     fn handle_renames(&mut self, changes: &[SchemaChange]) {
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
             self.label_lookups.forget(&table.name);
-            if let Some(previous) = &table.previous
-                && self.config.has_table(&table.name)
-                && !self.config.has_table(previous)
-            {
+            let Some(previous) = &table.previous else { continue };
+            if !self.config.has_table(&table.name) {
+                continue;
+            }
+            if !self.config.captures(&table.name, &self.catalog) {
+                tracing::info!(
+                    connector = self.config.cdc.name,
+                    table = %table.name,
+                    "the renamed table stays excluded, because table.exclude.list has a former name"
+                );
+            } else if !self.config.has_table(previous) && !self.may_refresh(&table.name) {
                 self.report_skipped(&format!("existing rows of {}", table.name), &format!(
                     "table {previous} was renamed to {}; its existing rows have no events. Unless it is the copy of an online \
                      schema change, send them with an execute-snapshot signal",
@@ -433,23 +403,28 @@ impl Reader {
     fn truncate(&mut self, origin: Origin<'_>, name: &TableName) -> Result<(), ConnectError> {
         let name = self.catalog.folded(name);
         self.invalidate_chunk(&name);
-        if origin.transaction.is_excluded
-            || !self.config.has_table(&name)
-            || self.config.cdc.skips(Operation::Truncate)
-        {
+        if origin.transaction.is_excluded || !self.config.captures(&name, &self.catalog) {
+            return Ok(());
+        }
+        let source = origin.transaction.source(origin.header, None);
+        if self.config.cdc.truncates_by_deletes {
+            self.remove_rows(&name, Scope::All, &source);
+            return Ok(());
+        }
+        if self.config.cdc.skips(Operation::Truncate) {
             return Ok(());
         }
         // The event contains no row, so the definition is optional.
         let definition = self.catalog.table(&name).cloned().unwrap_or_default();
-        let table = Table::new(&self.config, &self.sources, &name, &definition, None)?;
-        let source =
-            self.sources.for_table(&origin.transaction.source(origin.header, None), &table);
+        let table =
+            Table::new(&self.config, &self.sources, &self.catalog, &name, &definition, None)?;
+        let source = self.sources.for_table(&source, &table);
         let event = table.events.event(Operation::Truncate, None, None, source, now_ns());
         self.add(event, self.position.compact());
         Ok(())
     }
 
-    fn report_skipped(&self, subject: &str, message: &str) {
+    pub(super) fn report_skipped(&self, subject: &str, message: &str) {
         warnings::skipped(subject, self.with_position(message));
     }
 

@@ -22,7 +22,8 @@ use super::events::{Source, SourceBuilder, Table};
 use super::reader::Reader;
 use super::server;
 use super::stream::StreamState;
-use crate::binlog::{self, Change, Charset, Rows, json_text};
+use super::window::{self, Streamed};
+use crate::binlog::{self, Change, Charset, GtidSet, Rows, json_text};
 use crate::client::{Connection, MySqlError, failed, quoted_name, quoted_text};
 
 /// Session settings for reading chunks. The lock timeout is short because streaming pauses while a
@@ -31,7 +32,8 @@ const SESSION: [&str; 2] = [
     "SET SESSION autocommit = 1, lock_wait_timeout = 1",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
 ];
-/// Error codes for a missing column and a missing table.
+/// Error codes for a missing database, column and table.
+const NO_DATABASE: u16 = 1049;
 const NO_COLUMN: u16 = 1054;
 const NO_TABLE: u16 = 1146;
 
@@ -47,6 +49,8 @@ struct Queries<'a> {
     sources: &'a SourceBuilder,
     catalog: &'a Catalog,
     dialect: Dialect,
+    /// The transactions that a chunk without watermarks must include, and their GTIDs.
+    awaited: Option<(Streamed, Option<GtidSet>)>,
 }
 
 impl Reader {
@@ -55,8 +59,9 @@ impl Reader {
         &mut self,
         log: &mut StreamState,
     ) -> Result<(), ConnectError> {
-        let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+        let (signals, mut database) = self.signals_with(log).await?;
         signals.work(&mut database).await?;
+        self.signals.reach(log.streamed.end);
         let source = Source {
             time_us: now_ns() / 1000,
             snapshot: "incremental",
@@ -68,6 +73,7 @@ impl Reader {
             thread: None,
             query: None,
         };
+        self.add_snapshot_removals(&source);
         while let Some(Row { layout, cells }) = self.signals.next_row() {
             let table = &layout.events;
             let row = match table.complete_row(cells) {
@@ -82,7 +88,17 @@ impl Reader {
             let event = table.events.event(Operation::Read, None, row, source, now_ns());
             self.add(event, self.position.compact());
         }
+        self.add_snapshot_removals(&source);
         Ok(())
+    }
+
+    /// Adds the removals with which a snapshot replaces a table's rows.
+    fn add_snapshot_removals(&mut self, source: &Source<'_>) {
+        let source = Source { snapshot: "false", ..*source };
+        while let Some((name, scope)) = self.signals.next_removal() {
+            let (database, table) = name.split_once('.').unwrap_or_default();
+            self.remove_rows(&TableName::new(database, table), scope, &source);
+        }
     }
 
     /// Handles a rows event if it belongs to the signaling table.
@@ -105,7 +121,7 @@ impl Reader {
         for row in texts {
             match rows.change {
                 Change::Insert => {
-                    let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+                    let (signals, mut database) = self.signals_with(log).await?;
                     signals.inserted(&mut database, &row).await?;
                 }
                 Change::Delete => self.signals.deleted(&row),
@@ -166,12 +182,12 @@ impl Reader {
     /// first use.
     async fn signals_with<'a>(
         &'a mut self,
-        queries: &'a mut Option<Connection>,
+        log: &'a mut StreamState,
     ) -> Result<(&'a mut Signals, Queries<'a>), ConnectError> {
-        let connection = match queries.take() {
+        let connection = match log.queries.take() {
             Some(connection) => connection,
             None => {
-                let mut connection = self.connect().await?;
+                let mut connection = self.connect_to_same_server().await?;
                 for sql in SESSION {
                     connection
                         .execute(sql)
@@ -181,24 +197,37 @@ impl Reader {
                 connection
             }
         };
-        let connection = queries.insert(connection);
+        let connection = log.queries.insert(connection);
+        let awaited = self.signals.is_refreshing().then(|| {
+            let mut gtids = self.position.known_gtids().cloned();
+            if let Some(gtids) = &mut gtids {
+                gtids.retain(|source| self.config.has_source(source));
+            }
+            (log.streamed, gtids)
+        });
         let dialect = self.dialect();
         let Reader { signals, config, sources, catalog, .. } = self;
-        Ok((signals, Queries { connection, config, sources, catalog, dialect }))
+        Ok((signals, Queries { connection, config, sources, catalog, dialect, awaited }))
     }
 }
 
 impl Queries<'_> {
     async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, ChunkError> {
-        if !self.config.has_table(&name) {
-            return Err(ChunkError::Rejected("the table is excluded by the filters".to_owned()));
+        if !self.config.captures(&name, self.catalog) {
+            return Err(ChunkError::Missing("the table is excluded by the filters".to_owned()));
+        }
+        if let Some((streamed, gtids)) = &self.awaited
+            && !streamed.wait_for_commits(self.connection, gtids.as_ref()).await.map_err(failure)?
+        {
+            let reason = "the server is still committing transactions that the connector has read";
+            return Err(ChunkError::Transient(reason.to_owned()));
         }
         self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
         let definition = match self.catalog.table(&name) {
             Some(definition) => Arc::clone(definition),
             None => self.current_definition(&name).await?,
         };
-        let table = Table::new(self.config, self.sources, &name, &definition, None)
+        let table = Table::new(self.config, self.sources, self.catalog, &name, &definition, None)
             .map_err(|error| ChunkError::Rejected(error.message))?;
         let from = to_sql(&name);
         let cells = table.expressions();
@@ -257,7 +286,7 @@ impl Database<Cell, Table> for Queries<'_> {
                 .await
                 .map_err(failed("cannot read the list of tables"))?;
             let all = all.iter().map(|name| self.catalog.folded(name));
-            let read = all.filter(|name| self.config.has_table(name));
+            let read = all.filter(|name| self.config.captures(name, self.catalog));
             Ok(read.map(|name| (name.database, name.table)).collect())
         })
     }
@@ -301,7 +330,12 @@ impl Database<Cell, Table> for Queries<'_> {
 
     fn log_position(&mut self) -> BoxFuture<'_, Result<u64, ChunkError>> {
         let reason = "it requires a signaling table, but signal.data.collection does not name one";
-        Box::pin(std::future::ready(Err(ChunkError::Rejected(reason.to_owned()))))
+        Box::pin(async move {
+            if self.awaited.is_none() {
+                return Err(ChunkError::Rejected(reason.to_owned()));
+            }
+            window::log_end(self.connection).await.map_err(failure)
+        })
     }
 }
 
@@ -330,6 +364,14 @@ fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<C
         texts.push(cells.iter().enumerate().map(text).collect());
     }
     Ok(texts)
+}
+
+/// Returns true if the table's own key divides it into chunks, whatever rows it has.
+pub fn can_order(definition: &Definition) -> bool {
+    let is_usable = |name: &String| {
+        definition.column(name).is_some_and(|column| !column.is_optional && order(column).is_some())
+    };
+    !definition.key().is_empty() && definition.key().iter().all(is_usable)
 }
 
 /// Returns the SQL for using a column in a key. Comparisons must agree with `ORDER BY` and must not
@@ -364,12 +406,14 @@ fn bytes(digits: &str) -> String {
 }
 
 fn failure(error: MySqlError) -> ChunkError {
+    let error = error.without_values();
     match error.code() {
         0 => ChunkError::Disconnected(
             error.into_connect("cannot read a chunk of an incremental snapshot"),
         ),
         // Waiting for a missing table or column would block the other tables.
-        NO_COLUMN | NO_TABLE => ChunkError::Rejected(error.to_string()),
+        NO_DATABASE | NO_TABLE => ChunkError::Missing(error.to_string()),
+        NO_COLUMN => ChunkError::Rejected(error.to_string()),
         _ if error.is_transient() => ChunkError::Transient(error.to_string()),
         _ => ChunkError::Rejected(error.to_string()),
     }

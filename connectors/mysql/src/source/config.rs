@@ -4,20 +4,31 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
+use ottla_connect_api::json::Json;
 use ottla_connectors_cdc::config::CdcConfig;
-use ottla_connectors_cdc::filters::NamePatterns;
+use ottla_connectors_cdc::filters::{KnownColumn, NamePatterns};
 use ottla_connectors_cdc::keys::{CONVERTING_FAILURES, PROCESSING_FAILURES, mode};
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::tolerance::Tolerance;
 
 use super::catalog::{Catalog, SchemaChange};
 use super::definition::{TableName, is_same};
-use super::keys;
 use super::types::{Modes, UnsignedMode};
+use super::{keys, lineage};
 use crate::client::Server;
 
 /// The server's system databases.
 const BUILT_IN: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
+/// The settings that select tables and columns.
+const FILTERS: [&str; 7] = [
+    "database.include.list",
+    "database.exclude.list",
+    "table.include.list",
+    "table.exclude.list",
+    "table.ignore.builtin",
+    "column.include.list",
+    "column.exclude.list",
+];
 
 /// When to take a snapshot of the tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +47,13 @@ pub enum SnapshotMode {
     Recovery,
     /// Never. The binlog is assumed to be complete and is read from its oldest file.
     Never,
+}
+
+impl SnapshotMode {
+    /// Returns false if the connector reads a table's rows only when a signal requests them.
+    pub fn reads_rows(self) -> bool {
+        !matches!(self, SnapshotMode::NoData | SnapshotMode::Never)
+    }
 }
 
 /// How long a snapshot blocks writers.
@@ -60,6 +78,8 @@ pub struct SourceConfig {
     pub connector: &'static str,
     pub server: Server,
     pub cdc: CdcConfig,
+    /// The settings that select tables and columns, as the JSON text that offsets store.
+    pub filters: String,
     /// `database.initial.statements`
     pub initial_statements: Vec<String>,
     pub server_id: u32,
@@ -95,10 +115,12 @@ impl SourceConfig {
         let settings = keys::definition().parse(properties)?;
         let names = |key: &str| NamePatterns::new(key, &settings.list(key).join(","));
         let cdc = CdcConfig::new(&settings, properties, "database")?;
+        let filter = |key: &&'static str| Some((*key, Json::from(properties.get(*key)?.as_str())));
         Ok(SourceConfig {
             connector,
             server: server(&settings, properties)?,
             cdc,
+            filters: Json::object(FILTERS.iter().filter_map(filter)).to_string(),
             initial_statements: statements(&settings.string("database.initial.statements")),
             server_id: settings.number("database.server.id").unwrap_or(1) as u32,
             history: history(&settings, properties),
@@ -140,6 +162,22 @@ impl SourceConfig {
         })
     }
 
+    /// Returns the settings with an offset's [`filters`](Self::filters), unless they are unchanged
+    /// or invalid.
+    pub fn former(&self, properties: &Properties, filters: &str) -> Option<SourceConfig> {
+        if filters == self.filters {
+            return None;
+        }
+        let filters = Json::parse(filters.as_bytes()).ok()?;
+        let mut properties = properties.clone();
+        for key in FILTERS {
+            properties.remove(key);
+            let value = filters.get(key).and_then(Json::as_str);
+            properties.extend(value.map(|value| (key.to_owned(), value.to_owned())));
+        }
+        SourceConfig::new(&properties, self.connector).ok()
+    }
+
     /// Returns true for a system database that is never captured.
     pub fn ignores(&self, database: &str) -> bool {
         // `information_schema` and `performance_schema` never appear in the binlog.
@@ -147,9 +185,40 @@ impl SourceConfig {
         BUILT_IN.contains(&database) && (self.ignores_built_in || is_virtual)
     }
 
-    /// Returns true if the table is captured.
+    /// Returns true if the filters select this name. They exclude the copies that an online schema
+    /// change makes of an excluded table.
     pub fn has_table(&self, name: &TableName) -> bool {
-        !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
+        let filter = &self.cdc.filter;
+        !self.ignores(&name.database)
+            && filter.has_table(&name.database, &name.table)
+            && !lineage::originals(name).any(|of| filter.excludes_table(&of.database, &of.table))
+    }
+
+    /// Returns true if the table's rows are published: its name is [selected](Self::has_table), and
+    /// it was not excluded under a former name.
+    pub fn captures(&self, name: &TableName, catalog: &Catalog) -> bool {
+        let is_excluded = |former: &String| self.cdc.filter.excludes_table_by_name(former);
+        self.has_table(name) && !catalog.lineage(name).former_names.iter().any(is_excluded)
+    }
+
+    /// Checks the patterns that exclude or mask columns against the known tables.
+    ///
+    /// # Errors
+    /// A pattern lacks its database, so its column would be published.
+    pub fn check_hidden_columns(&self, catalog: &Catalog) -> Result<(), ConnectError> {
+        let describe = |name| (name, catalog.lineage(name).aliases, self.captures(name, catalog));
+        let tables: Vec<_> = catalog.names().map(describe).collect();
+        let columns = tables.iter().flat_map(|(name, aliases, is_captured)| {
+            let columns = catalog.table(name).map_or(&[][..], |table| &table.columns[..]);
+            columns.iter().map(move |column| KnownColumn {
+                schema: &name.database,
+                table: &name.table,
+                name: &column.name,
+                aliases,
+                is_table_captured: *is_captured,
+            })
+        });
+        self.cdc.filter.check_hidden_columns(&self.cdc.masks, columns)
     }
 
     /// Checks that each captured table among `tables` has its own topic.

@@ -9,6 +9,7 @@ use ottla_connectors_cdc::events::{EventColumn, TableEvents};
 use ottla_connectors_cdc::representations::{optional, required};
 use ottla_connectors_common::tolerance::Tolerance;
 
+use super::catalog::Catalog;
 use super::config::SourceConfig;
 use super::coverage::set_warning;
 use super::definition::{Column, DataType, Definition, TableName};
@@ -119,15 +120,16 @@ impl Table {
     pub fn new(
         config: &SourceConfig,
         sources: &SourceBuilder,
+        catalog: &Catalog,
         name: &TableName,
         definition: &Definition,
         map: Option<&TableMap>,
     ) -> Result<Table, ConnectError> {
         let TableName { database, table } = name;
         let key = record_key(config, name, definition)?;
-        let is_shown = |column: &Column| {
-            config.cdc.filter.has_column(database, table, &column.name, &Default::default())
-        };
+        let aliases = catalog.lineage(name).aliases;
+        let is_shown =
+            |column: &Column| config.cdc.filter.has_column(database, table, &column.name, &aliases);
         let all = definition.columns.iter().enumerate();
         let (shown, hidden): (Vec<_>, Vec<_>) = all.partition(|(_, column)| is_shown(column));
         let in_key = hidden.into_iter().filter(|(_, column)| key.contains(&column.name));
@@ -143,7 +145,9 @@ impl Table {
                         format!("column {name}.{}: {reason}; hint: {hint}", column.name),
                     )
                 })?;
-            kind.is_in_key = key.contains(&column.name);
+            if key.contains(&column.name) {
+                kind.use_in_key(config.cdc.keys.has_first_format());
+            }
             let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
             described.push(EventColumn {
                 name: column.name.clone(),
@@ -155,15 +159,8 @@ impl Table {
         }
         warn_about_defaults(name, &columns);
         let source = Arc::clone(&sources.schema);
-        let events = TableEvents::new(
-            &config.cdc,
-            database,
-            table,
-            &Default::default(),
-            described,
-            &key,
-            source,
-        )?;
+        let events =
+            TableEvents::new(&config.cdc, database, table, &aliases, described, &key, source)?;
         let mut uncertain_labels = labels::uncertain(definition);
         uncertain_labels.retain(|(index, _)| {
             let logged = map.and_then(|map| map.columns.get(*index));
@@ -304,21 +301,22 @@ fn record_key(
 mod tests {
     use ottla_connectors_cdc::envelope::Operation;
 
-    use super::super::catalog::Catalog;
     use super::super::config::config;
     use super::super::ddl::{Dialect, Statement};
     use super::*;
 
     /// Formats an event's key and row as Java does.
     fn event(settings: &[(&str, &str)], columns: &str, texts: &[&str]) -> String {
-        let config = config(settings).expect("valid");
+        let mut config = config(settings).expect("valid");
+        config.cdc.keys.resume(None);
         let sql = format!("CREATE TABLE t ({columns})");
         let mut catalog = Catalog::default();
         let name = TableName::new("d", "t");
         catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
         let definition = catalog.table(&name).expect("a table");
-        let table = Table::new(&config, &SourceBuilder::new(&config), &name, definition, None)
-            .expect("the table should be supported");
+        let table =
+            Table::new(&config, &SourceBuilder::new(&config), &catalog, &name, definition, None)
+                .expect("the table should be supported");
         let row = match table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))) {
             Ok(Some(row)) => row,
             Ok(None) => return "skipped".to_owned(),
@@ -375,11 +373,18 @@ mod tests {
         );
     }
 
-    #[tokio::test]
-    async fn a_converted_key_is_reported_as_such() {
-        let warnings = ottla_connect_warnings::Warnings::new("task");
-        warnings.scope(async { event(&[], "a DATE PRIMARY KEY", &["1990-00-00"]) }).await;
-        assert!(warnings.list()[0].message.contains("can share a key"), "{warnings:?}");
+    #[test]
+    fn a_key_rejects_the_values_that_would_merge_rows() {
+        for (kind, text, is_rejected) in [
+            ("DATE", "2024-00-00", true),
+            ("DATETIME", "2024-03-00 00:00:00", true),
+            ("BOOLEAN", "2", true),
+            ("BOOLEAN", "1", false),
+            ("DATETIME", "0000-00-00 00:00:00", false),
+        ] {
+            let outcome = event(&[], &format!("a {kind} PRIMARY KEY"), &[text]);
+            assert_eq!(outcome.contains("message.key.columns"), is_rejected, "{outcome}");
+        }
     }
 
     #[test]

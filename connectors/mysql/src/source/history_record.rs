@@ -10,10 +10,13 @@ use ottla_connect_api::json::Json;
 use super::catalog::{Catalog, SchemaChange, TableChange};
 use super::ddl::{Dialect, Statement, Token, tokens};
 use super::definition::{Column, Definition, Key, PRIMARY, TableName};
+use super::lineage::Lineage;
 use super::position::Position;
 
 /// Table attribute that lists all unique keys. Debezium stores only one key.
 const KEYS: &str = "uniqueKeys";
+/// Member of a table change that Debezium lacks.
+const LINEAGE: &str = "lineage";
 
 /// Builds the record for a schema change.
 pub fn record(partition: Json, position: &Position, change: &SchemaChange, now_ms: i64) -> Json {
@@ -42,9 +45,16 @@ pub fn replay(
     position: &Position,
     dialect: Dialect,
 ) -> bool {
-    if !record_position(record, partition).is_some_and(|recorded| position.has_passed(&recorded)) {
-        return false;
+    let is_due =
+        record_position(record, partition).is_some_and(|recorded| position.has_passed(&recorded));
+    if is_due {
+        apply(catalog, record, dialect);
     }
+    is_due
+}
+
+/// Applies a record regardless of its position.
+pub fn apply(catalog: &mut Catalog, record: &Json, dialect: Dialect) {
     let changes = list(record, "tableChanges");
     changes.iter().filter_map(read_change).for_each(|change| catalog.set(&change));
     if changes.is_empty() {
@@ -54,7 +64,6 @@ pub fn replay(
         let database = text(record, "databaseName").unwrap_or_default();
         catalog.apply(Statement::parse(ddl, database, dialect), ddl);
     }
-    true
 }
 
 /// Serializes a table change for the schema history and for events.
@@ -67,10 +76,11 @@ pub fn table_change(change: &TableChange) -> Json {
     let mut members = vec![("type", kind.into()), ("id", id(&change.name))];
     members.extend(change.previous.iter().map(|previous| ("previousId", id(previous))));
     members.extend(change.definition.iter().map(|definition| ("table", table(definition))));
+    members.extend(change.lineage.to_json().map(|lineage| (LINEAGE, lineage)));
     Json::object(members)
 }
 
-fn texts(texts: &[String]) -> Json {
+pub fn texts(texts: &[String]) -> Json {
     Json::Array(texts.iter().map(|text| text.as_str().into()).collect())
 }
 
@@ -119,7 +129,7 @@ fn list<'a>(object: &'a Json, name: &str) -> &'a [Json] {
     object.get(name).map_or(&[], Json::elements)
 }
 
-fn names(object: &Json, name: &str) -> Vec<String> {
+pub fn names(object: &Json, name: &str) -> Vec<String> {
     list(object, name).iter().filter_map(Json::as_str).map(str::to_owned).collect()
 }
 
@@ -137,7 +147,13 @@ fn read_change(change: &Json) -> Option<TableChange> {
     };
     let table = change.get("table").filter(|_| text(change, "type") != Some("DROP"));
     let definition = table.and_then(read_table).map(Arc::new);
-    Some(TableChange { kind: "ALTER", name: name("id")?, previous: name("previousId"), definition })
+    Some(TableChange {
+        kind: "ALTER",
+        name: name("id")?,
+        previous: name("previousId"),
+        definition,
+        lineage: change.get(LINEAGE).map(Lineage::from_json).unwrap_or_default(),
+    })
 }
 
 fn read_table(table: &Json) -> Option<Definition> {

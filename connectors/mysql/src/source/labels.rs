@@ -142,6 +142,7 @@ impl Reader {
         let database = name.database.clone();
         let change = TableChange {
             kind: "ALTER",
+            lineage: self.catalog.lineage(&name),
             name,
             previous: None,
             definition: Some(Arc::new(corrected)),

@@ -5,6 +5,7 @@
 //! topic. A schema change is written to that topic before any offset advances past it, so a restart
 //! can rebuild the definitions as of the committed offset.
 
+mod cascades;
 pub(crate) mod catalog;
 mod catch_up;
 mod changes;
@@ -13,11 +14,13 @@ mod config;
 mod coverage;
 pub(crate) mod ddl;
 mod definition;
+mod effects;
 mod events;
 mod history;
 mod history_record;
 mod keys;
 mod labels;
+mod lineage;
 mod monitor;
 mod position;
 mod preflight;
@@ -31,6 +34,8 @@ mod stream;
 mod table_map;
 mod transaction;
 mod types;
+mod unlogged;
+mod window;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
@@ -113,18 +118,22 @@ impl Connector for BinlogSource {
 impl SourceConnector for BinlogSource {
     fn start<'a>(
         &'a self,
-        config: &'a Properties,
+        properties: &'a Properties,
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
-            let config = SourceConfig::new(config, self.name)?;
+            let mut config = SourceConfig::new(properties, self.name)?;
             let partition = config.cdc.partition();
             let offset = offsets.offset(&partition).filter(|offset| !offset.is_null());
             let position = offset.as_ref().map(read_offset).transpose()?;
+            config.cdc.keys.resume(offset.as_ref());
+            let key_format = config.cdc.keys.offset_field();
             let signals = Signals::start(&config.cdc, offset.as_ref())?;
             let lists = signals.lists();
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
-            let reader = Reader::new(config, position, signals, sender);
+            let former = signals.inventory().and_then(|filters| config.former(properties, filters));
+            let mut reader = Reader::new(config, position, signals, sender);
+            reader.former_config = former;
             let mut background = JoinSet::new();
             background.spawn(ottla_connect_warnings::inherit(reader.run()));
             let task = BinlogTask {
@@ -132,6 +141,7 @@ impl SourceConnector for BinlogSource {
                 batches,
                 pending_offset: None,
                 lists,
+                key_format,
                 _background: background,
             };
             Ok(Box::new(task) as Box<dyn SourceTask>)
@@ -168,6 +178,8 @@ struct BinlogTask {
     /// Offset reached after the last records were returned.
     pending_offset: Option<Json>,
     lists: TableLists,
+    /// The offset field that records the format of the keys.
+    key_format: Option<(String, Json)>,
     /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
@@ -188,7 +200,11 @@ impl SourceTask for BinlogTask {
     }
 
     fn written_out(&self, _partition: Json, offset: Json) -> (Json, Json) {
-        (self.partition.clone(), position::expand_offset(self.lists.expand_offset(offset)))
+        let mut offset = position::expand_offset(self.lists.expand_offset(offset));
+        if let Json::Object(members) = &mut offset {
+            members.extend(self.key_format.clone());
+        }
+        (self.partition.clone(), offset)
     }
 
     fn acknowledged(

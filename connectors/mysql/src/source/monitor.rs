@@ -3,22 +3,23 @@
 //! The checks use their own connection and task, so a slow query never delays the stream. They look
 //! at the server's current state, which may be ahead of the reader's position.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::catalog::to_sql;
+use super::cascades::{self, RowChanges};
+use super::catalog::{Catalog, to_sql};
 use super::config::SourceConfig;
 use super::coverage::{Coverage, set_warning};
-use super::ddl::has_cascading_key;
+use super::ddl::{ForeignKey, cascading_keys};
 use super::definition::TableName;
 use super::server;
+use crate::binlog::{Change, Rows};
 use crate::client::{Connection, MySqlError, failed};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -28,34 +29,68 @@ const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// Subject of the warning about a failed check.
 const CHECKING: &str = "checking the server";
 
+/// What the stream has seen since the last check. Clones share it.
+#[derive(Clone, Default)]
+pub struct Activity(Arc<Mutex<Seen>>);
+
+#[derive(Default)]
+struct Seen {
+    altered: BTreeSet<TableName>,
+    rows: BTreeMap<TableName, RowChanges>,
+    /// The tables whose row changes matter, or `None` until the foreign keys are known.
+    parents: Option<BTreeSet<TableName>>,
+}
+
+impl Activity {
+    /// Includes a created, altered or dropped table in the next check.
+    pub fn altered(&self, table: &TableName) {
+        let mut seen = self.lock();
+        seen.altered.insert(table.clone());
+        seen.parents = None;
+    }
+
+    /// Records the rows of any table, in case a foreign key refers to them.
+    pub fn add_rows(&self, rows: &Rows, catalog: &Catalog) {
+        if rows.change == Change::Insert || !rows.checks_foreign_keys {
+            return;
+        }
+        let name = TableName::new(&rows.table.database, &rows.table.table);
+        let mut seen = self.lock();
+        if seen.parents.as_ref().is_none_or(|parents| parents.contains(&name)) {
+            let definition = catalog.table(&name).map(Arc::as_ref);
+            seen.rows.entry(name).or_default().add_rows(rows, definition);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Seen> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// Runs the checks until it is dropped.
 pub struct Monitor {
-    changed: mpsc::UnboundedSender<TableName>,
     background: JoinSet<ConnectError>,
 }
 
 impl Monitor {
-    pub fn start(config: Arc<SourceConfig>, replicated: Option<String>) -> Monitor {
-        let (sender, changed) = mpsc::unbounded_channel();
+    pub fn start(
+        config: Arc<SourceConfig>,
+        replicated: Option<String>,
+        activity: Activity,
+    ) -> Monitor {
         let checker = Checker {
             config,
-            changed,
+            activity,
+            rows: BTreeMap::new(),
             queries: None,
             replicated,
             tables: Vec::new(),
             listed_at: None,
-            inspected: BTreeSet::new(),
-            cascading: BTreeSet::new(),
+            foreign_keys: BTreeMap::new(),
         };
         let mut background = JoinSet::new();
         background.spawn(warnings::inherit(checker.run()));
-        Monitor { changed: sender, background }
-    }
-
-    /// Includes a created, altered or dropped table in the next check.
-    pub fn recheck(&self, table: TableName) {
-        // If the checker has ended, `failure` returns the reason.
-        let _ = self.changed.send(table);
+        Monitor { background }
     }
 
     /// Waits until a check finds that changes are not logged. Cancellation safe.
@@ -68,29 +103,28 @@ impl Monitor {
 struct Checker {
     config: Arc<SourceConfig>,
     /// Emptied before each check, even if the server is unreachable.
-    changed: mpsc::UnboundedReceiver<TableName>,
+    activity: Activity,
+    /// The row changes that have not been compared with the foreign keys yet.
+    rows: BTreeMap<TableName, RowChanges>,
     queries: Option<Connection>,
     /// [`Coverage::replicated`] at the last check.
     replicated: Option<String>,
     /// The captured tables, sorted by name.
     tables: Vec<TableName>,
     listed_at: Option<Instant>,
-    /// Tables whose current definition has been read.
-    inspected: BTreeSet<TableName>,
-    /// Tables whose rows a foreign key can change.
-    cascading: BTreeSet<TableName>,
+    /// The foreign keys whose changes are not logged, for each captured table and each of its
+    /// ancestors whose current definition has been read.
+    foreign_keys: BTreeMap<TableName, Vec<ForeignKey>>,
 }
 
 impl Checker {
     async fn run(mut self) -> ConnectError {
         loop {
-            while let Ok(table) = self.changed.try_recv() {
-                self.inspected.remove(&table);
-                self.listed_at = None;
-            }
+            self.take_activity();
             match self.query().await {
                 Ok(coverage) => {
                     warnings::resolve(CHECKING);
+                    self.report_cascades();
                     self.replicated = Some(coverage.replicated());
                     if let Err(error) = coverage.check(&self.tables) {
                         return error;
@@ -101,6 +135,41 @@ impl Checker {
                 }
             }
             sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    fn take_activity(&mut self) {
+        let mut seen = self.activity.lock();
+        let altered = std::mem::take(&mut seen.altered);
+        for (name, changes) in std::mem::take(&mut seen.rows) {
+            self.rows.entry(name).or_default().merge(changes);
+        }
+        drop(seen);
+        let count = self.foreign_keys.len();
+        // A foreign key follows the renames of its parent.
+        self.foreign_keys.retain(|name, keys| {
+            !altered.contains(name) && keys.iter().all(|key| !altered.contains(&key.parent))
+        });
+        if self.foreign_keys.len() < count || altered.iter().any(|name| self.config.has_table(name))
+        {
+            self.listed_at = None;
+        }
+    }
+
+    fn report_cascades(&mut self) {
+        let affected = cascades::affected(&self.foreign_keys, std::mem::take(&mut self.rows));
+        for (table, parent) in affected.iter().filter(|(table, _)| self.config.has_table(table)) {
+            let message = format!(
+                "rows of table {parent} were deleted or got a new key, and the server does not log \
+                 what the foreign key of {table} did to the rows that referred to them, so the \
+                 topic has stale rows unless the application had changed them first"
+            );
+            warnings::skipped(&format!("cascades to {table}"), message);
+        }
+        let mut seen = self.activity.lock();
+        if seen.altered.is_empty() {
+            let keys = self.foreign_keys.values().flatten();
+            seen.parents = Some(keys.map(|key| key.parent.clone()).collect());
         }
     }
 
@@ -125,32 +194,29 @@ impl Checker {
     async fn inspect_tables(&mut self, queries: &mut Connection) -> Result<(), MySqlError> {
         self.tables = list_tables(queries, &self.config).await?;
         self.tables.retain(|name| self.config.has_table(name));
-        self.inspected.retain(|name| self.tables.binary_search(name).is_ok());
-        self.cascading.retain(|name| self.inspected.contains(name));
-        for name in &self.tables {
-            if self.inspected.contains(name) {
+        if server::logs_cascades(queries).await? {
+            self.foreign_keys.clear();
+            return Ok(());
+        }
+        let mut reached = BTreeSet::new();
+        let mut pending = self.tables.clone();
+        while let Some(name) = pending.pop() {
+            if !reached.insert(name.clone()) {
                 continue;
             }
-            // MariaDB's information_schema hides foreign key actions from read-only users.
-            match server::show_create_table(queries, name).await {
-                Ok(sql) => self.cascading.extend(has_cascading_key(&sql).then(|| name.clone())),
-                // The table has been dropped, or is hidden from the user.
-                Err(MySqlError::Server { .. }) => continue,
-                Err(error) => return Err(error),
+            if !self.foreign_keys.contains_key(&name) {
+                // MariaDB's information_schema hides foreign key actions from read-only users.
+                let keys = match server::show_create_table(queries, &name).await {
+                    Ok(sql) => cascading_keys(&sql, &name.database),
+                    // The table has been dropped, or is hidden from the user.
+                    Err(MySqlError::Server { .. }) => continue,
+                    Err(error) => return Err(error),
+                };
+                self.foreign_keys.insert(name.clone(), keys);
             }
-            self.inspected.insert(name.clone());
+            pending.extend(self.foreign_keys[&name].iter().map(|key| key.parent.clone()));
         }
-        set_warning(
-            "foreign keys",
-            self.cascading.first().map(|first| {
-                format!(
-                    "the server does not log the rows that a foreign key with CASCADE or SET NULL \
-             changes, so these changes have no events. This affects {} of the captured \
-             tables, including {first}; hint: change the referencing rows explicitly first",
-                    self.cascading.len()
-                )
-            }),
-        );
+        self.foreign_keys.retain(|name, _| reached.contains(name));
         Ok(())
     }
 }

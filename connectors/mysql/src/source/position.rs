@@ -178,7 +178,7 @@ impl Position {
 }
 
 /// Splits a file name into its base name and sequence number.
-fn numbered(file: &str) -> (&str, u64) {
+pub fn numbered(file: &str) -> (&str, u64) {
     let (series, number) = file.rsplit_once('.').unwrap_or((file, ""));
     (series, number.parse().unwrap_or(0))
 }

@@ -24,9 +24,10 @@ pub async fn run(
     let mut properties = properties.clone();
     // The signal consumer could create its topic.
     properties.remove("signal.enabled.channels");
-    let config = SourceConfig::new(&properties, connector)?;
+    let mut config = SourceConfig::new(&properties, connector)?;
     let offset = offsets.offset(&config.cdc.partition()).filter(|offset| !offset.is_null());
     let position = offset.as_ref().map(read_offset).transpose()?;
+    config.cdc.keys.resume(offset.as_ref());
     let signals = Signals::start(&config.cdc, None)?;
     let mut reader = Reader::new(config, position, signals, mpsc::channel(1).0);
     let mut queries = reader.connect().await?;

@@ -43,6 +43,8 @@ pub struct Batch {
 /// Reads from a server and tracks progress.
 pub struct Reader {
     pub(super) config: Arc<SourceConfig>,
+    /// The settings with the offset's filters, until the reader has handled their differences.
+    pub(super) former_config: Option<SourceConfig>,
     out: mpsc::Sender<Result<Batch, ConnectError>>,
     pub(super) history: History,
     pub(super) server_info: ServerInfo,
@@ -81,6 +83,7 @@ impl Reader {
             history: History::new(config.history.clone()),
             schema_events: SchemaEvents::new(&config, &sources),
             config: Arc::new(config),
+            former_config: None,
             out,
             server_info: ServerInfo::default(),
             catalog: Catalog::default(),
@@ -143,6 +146,7 @@ impl Reader {
             );
             return std::future::pending().await;
         }
+        self.follow_filters(&mut queries).await?;
         self.stream(queries).await
     }
 
@@ -192,6 +196,23 @@ impl Reader {
         Ok(is_found)
     }
 
+    /// Loads the lineages from the whole schema history, because the server's definitions do not
+    /// show what has been renamed.
+    pub(super) async fn restore_lineages(&mut self) -> Result<(), ConnectError> {
+        let partition = self.config.cdc.partition();
+        let dialect = self.dialect();
+        let mut recorded = self.catalog.clone();
+        self.history
+            .read(|record| {
+                if history_record::record_position(record, &partition).is_some() {
+                    history_record::apply(&mut recorded, record, dialect);
+                }
+            })
+            .await?;
+        self.catalog.lineages = recorded.lineages;
+        Ok(())
+    }
+
     /// Restores the table definitions as of the offset.
     async fn restore(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let is_found = self.replay().await?;
@@ -221,7 +242,7 @@ impl Reader {
             self.position.is_snapshotting = true;
             ottla_connect_warnings::skipped(
                 "lost position",
-                format!("{reason}; a new snapshot replaces the missed changes, except deletes"),
+                format!("{reason}; a new snapshot replaces the missed changes"),
             );
             return ConnectError::retriable(format!(
                 "{reason}: taking a new snapshot of all tables"

@@ -140,6 +140,17 @@ pub async fn server_info(queries: &mut Connection) -> Result<ServerInfo, Connect
     })
 }
 
+/// Returns true if the server logs the rows that foreign keys change. MySQL does from 9.6, unless it
+/// leaves the keys to InnoDB.
+pub async fn logs_cascades(queries: &mut Connection) -> Result<bool, MySqlError> {
+    const NATIVE: &str = "innodb_native_foreign_keys";
+    if queries.flavor() == Flavor::MariaDb || queries.version() < (9, 6, 0) {
+        return Ok(false);
+    }
+    let variables = by_name(queries, &format!("SHOW GLOBAL VARIABLES LIKE '{NATIVE}'")).await?;
+    Ok(variables.get(NATIVE).is_none_or(|value| value != "ON"))
+}
+
 fn snapshot_position(
     file: String,
     pos: &str,

@@ -7,6 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Value;
 use ottla_connectors_cdc::attempts::{now_ns, reading_resumed};
 use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
+use ottla_connectors_cdc::removals::Scope;
 
 use super::catalog::{SchemaChange, to_sql};
 use super::config::{Locking, SnapshotMode};
@@ -30,12 +31,13 @@ impl Reader {
     /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let begin_failed = || failed("cannot begin a consistent snapshot");
+        let is_repeated = !self.position.file.is_empty();
         // Lock on a separate connection, because starting a transaction releases the connection's
         // table locks.
         let mut locks = self.lock(queries).await?;
         let mut position =
             server::begin_snapshot(queries, &self.server_info).await.map_err(begin_failed())?;
-        let (tables, statements) = self.definitions(queries).await?;
+        let (mut tables, statements) = self.definitions(queries).await?;
         self.hold_definitions(queries, &tables).await?;
         if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
             locks.close().await;
@@ -48,6 +50,7 @@ impl Reader {
             self.catch_up(&position).await?;
             self.forget_definitions();
         }
+        self.restore_lineages().await?;
         let Position { file, pos, .. } = &position;
         tracing::info!(
             connector = self.config.cdc.name,
@@ -56,11 +59,13 @@ impl Reader {
             "initial snapshot: copy of all tables begins"
         );
         let mut changes = self.apply_statements(statements);
+        tables.retain(|name| self.config.captures(name, &self.catalog));
         self.check_tables(queries, &tables, true).await?;
         self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;
         reading_resumed();
         self.position = position.clone();
+        self.adopt_filters();
         let source = source(&position);
         for change in &changes {
             self.add_schema_event(change, &source);
@@ -69,8 +74,13 @@ impl Reader {
             }
         }
         if self.config.snapshot_mode != SnapshotMode::NoData {
+            // The topics may have rows that have been deleted since the offset.
+            let mut replaced = if is_repeated { tables.clone() } else { Vec::new() };
+            replaced.retain(|name| self.may_refresh(name));
+            self.send_removals(&replaced, Scope::Mark, source).await;
             let copied = self.snapshot_tables(queries, &tables, &position).await;
             self.snapshot_failures.check(copied)?;
+            self.send_removals(&replaced, Scope::Unrefreshed, source).await;
         }
         self.position.is_snapshotting = false;
         drop(locks);
@@ -156,7 +166,7 @@ impl Reader {
     }
 
     /// Returns false for a table that `snapshot.include.collection.list` excludes.
-    fn is_in_snapshot(&self, name: &TableName) -> bool {
+    pub(super) fn is_in_snapshot(&self, name: &TableName) -> bool {
         let included = &self.config.cdc.snapshot_tables;
         included.is_empty() || included.matches(&name.to_string())
     }
@@ -228,6 +238,7 @@ impl Reader {
         takes_snapshot: bool,
     ) -> Result<(), ConnectError> {
         self.config.check_topics(tables.iter())?;
+        self.config.check_hidden_columns(&self.catalog)?;
         let copies_rows = takes_snapshot && self.config.snapshot_mode != SnapshotMode::NoData;
         if copies_rows {
             let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
@@ -237,13 +248,22 @@ impl Reader {
             if copies_rows && self.select(queries, name, " LIMIT 0").await?.is_some() {
                 queries.next_row().await.map_err(failed(&format!("cannot read table {name}")))?;
             } else if let Some(definition) = self.catalog.table(name)
-                && let Err(error) = Table::new(&self.config, &self.sources, name, definition, None)
+                && let Err(error) =
+                    Table::new(&self.config, &self.sources, &self.catalog, name, definition, None)
                 && error.class != UNSUPPORTED_COLUMN
             {
                 return Err(error);
             }
         }
         Ok(())
+    }
+
+    /// Sends the removals one at a time, because each of them lists all tables.
+    async fn send_removals(&mut self, tables: &[TableName], scope: Scope, source: Source<'_>) {
+        for name in tables {
+            self.send_batch().await;
+            self.remove_rows(name, scope, &Source { snapshot: "false", ..source });
+        }
     }
 
     async fn snapshot_tables(
@@ -258,8 +278,9 @@ impl Reader {
         for name in tables {
             let Some(table) = self.select(queries, name, "").await? else { continue };
             let mut is_first = true;
-            let read_error =
-                |error: MySqlError| error.into_connect(&format!("cannot read table {name}"));
+            let read_error = |error: MySqlError| {
+                error.without_values().into_connect(&format!("cannot read table {name}"))
+            };
             while let Some(texts) = queries.next_row().await.map_err(read_error)? {
                 let texts = texts.inspect(|text| self.batch_bytes += text.map_or(0, <[u8]>::len));
                 let Some(row) = table.convert_text_row(texts)? else { continue };
@@ -307,7 +328,8 @@ impl Reader {
         };
         let definition = self.catalog.table(name).ok_or_else(unknown)?;
         let folded = self.catalog.folded(name);
-        let table = Table::new(&self.config, &self.sources, &folded, definition, None)?;
+        let table =
+            Table::new(&self.config, &self.sources, &self.catalog, &folded, definition, None)?;
         let own = self.config.cdc.selects.get(&name.to_string());
         let rows = own.map_or_else(|| to_sql(name), |select| format!("({select}\n) AS selected"));
         let mut expressions = table.expressions();
@@ -322,7 +344,7 @@ impl Reader {
             Err(error) if server::is_denied(&error) => Err(ConnectError::connect(format!(
                 "{action}: {error}; hint: grant SELECT on its key and on each captured column"
             ))),
-            Err(error) => Err(error.into_connect(&action)),
+            Err(error) => Err(error.without_values().into_connect(&action)),
         }
     }
 

@@ -11,15 +11,15 @@ use tokio::time::{Instant, sleep_until};
 
 use super::changes::Tables;
 use super::ddl::Dialect;
-use super::definition::TableName;
-use super::monitor::Monitor;
+use super::monitor::{Activity, Monitor};
 use super::reader::Reader;
 use super::transaction::{
     Assembler, BUFFERED_BYTES_MAX, EndedTransaction, PreparedTransactions, Transaction,
     TransactionOutcome,
 };
+use super::window::Streamed;
 use crate::binlog::{Body, Dump, Event, Stream};
-use crate::client::{Connection, failed};
+use crate::client::{Connection, MySqlError, failed};
 
 /// Interval at which an idle server sends heartbeats.
 pub const SERVER_HEARTBEAT: Duration = Duration::from_secs(10);
@@ -29,8 +29,10 @@ pub struct StreamState {
     pub assembler: Assembler,
     pub prepared: PreparedTransactions,
     pub tables: Tables,
-    /// Captured tables whose schema changes have not been passed to the monitor yet.
-    pub changed: Vec<TableName>,
+    pub activity: Activity,
+    pub streamed: Streamed,
+    /// Whether a definition has changed since the column patterns were checked.
+    pub has_unchecked_columns: bool,
     /// The text of the statement that produced the rows being converted.
     pub annotation: Option<String>,
     /// Connection for handling signals, opened on first use.
@@ -43,7 +45,9 @@ impl StreamState {
             assembler: Assembler::new(dialect, BUFFERED_BYTES_MAX),
             prepared: PreparedTransactions::default(),
             tables: Tables::new(),
-            changed: Vec::new(),
+            activity: Activity::default(),
+            streamed: Streamed::default(),
+            has_unchecked_columns: false,
             annotation: None,
             queries: None,
         }
@@ -54,6 +58,7 @@ impl Reader {
     /// Reads changes until the connection ends.
     pub(super) async fn stream(&mut self, queries: Connection) -> Result<(), ConnectError> {
         self.config.check_topics(self.catalog.names())?;
+        self.config.check_hidden_columns(&self.catalog)?;
         let mut stream = self.open(queries).await?;
         let mut log = StreamState::new(self.dialect());
         self.signals.interrupt();
@@ -61,8 +66,11 @@ impl Reader {
         let first = stream.next().await.map_err(|error| self.interrupted(error))?;
         self.apply(&mut log, first).await?;
         reading_resumed();
-        let mut monitor =
-            Monitor::start(Arc::clone(&self.config), self.position.replicated.clone());
+        let mut monitor = Monitor::start(
+            Arc::clone(&self.config),
+            self.position.replicated.clone(),
+            log.activity.clone(),
+        );
         let interval = self.config.cdc.heartbeat_interval;
         let mut next_heartbeat = interval.map(|time| Instant::now() + time);
         loop {
@@ -74,7 +82,6 @@ impl Reader {
                 next_heartbeat = interval.map(|time| Instant::now() + time);
             }
             self.send_batch().await;
-            log.changed.drain(..).for_each(|table| monitor.recheck(table));
             let idle_deadline = Instant::now() + SERVER_HEARTBEAT;
             let wake = next_heartbeat
                 .into_iter()
@@ -115,7 +122,8 @@ impl Reader {
                 let mut queries = self.connect().await?;
                 let outcome = queries.query(sql).await;
                 queries.close().await;
-                outcome.map(drop).map_err(failed("the server rejected the statement"))
+                let outcome = outcome.map(drop).map_err(MySqlError::without_values);
+                outcome.map_err(failed("the server rejected the statement"))
             };
             match run.await {
                 Ok(()) => warnings::resolve("heartbeat"),
@@ -135,10 +143,16 @@ impl Reader {
         log: &mut StreamState,
         event: Event,
     ) -> Result<(), ConnectError> {
-        if let Some(ended) = log.assembler.push(&event, &self.config, &self.catalog) {
+        let ended = log.assembler.push(&event, &self.config, &self.catalog);
+        let is_commit = ended.as_ref().is_some_and(|ended| ended.end_pos.is_some());
+        if let Some(ended) = ended {
             self.complete(log, ended).await?;
         }
         let is_idle = log.assembler.is_idle();
+        if is_idle {
+            log.streamed.advance(log.assembler.file(), &event, is_commit);
+            self.signals.reach(log.streamed.end);
+        }
         match event.body {
             // An offset inside a transaction identifies that transaction by its file and position.
             Body::Rotate { file, position }
@@ -159,6 +173,7 @@ impl Reader {
                     "the offset {offset} is within a transaction"
                 )));
             }
+            Body::Rows(rows) => log.activity.add_rows(&rows, &self.catalog),
             Body::Unreadable(reason) if is_idle => {
                 self.skip_unreadable(ConnectError::connect(reason))?
             }

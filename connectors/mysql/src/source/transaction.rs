@@ -241,6 +241,7 @@ impl Assembler {
         let dialect = Dialect {
             has_ansi_quotes: query.has_ansi_quotes(),
             has_plain_backslashes: !query.has_backslash_escapes(),
+            coerces: !query.is_strict(),
             ..self.dialect
         };
         let sql = query.text();

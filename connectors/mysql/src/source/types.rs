@@ -46,7 +46,7 @@ pub struct ColumnConverter {
     wraps_unsigned: bool,
     is_strict: bool,
     /// Whether the column is part of the record key.
-    pub is_in_key: bool,
+    is_in_key: bool,
     /// Whether the schema lacks the column's default because it cannot be converted.
     pub lacks_default: bool,
     /// The column's qualified name, and whether a substituted value has been reported. `None` while
@@ -128,11 +128,26 @@ impl ColumnConverter {
         Ok(kind)
     }
 
+    /// Makes the column part of the record key, where a lossy conversion would merge rows. A
+    /// connector that has written keys in the first format keeps converting them.
+    pub fn use_in_key(&mut self, has_first_format: bool) {
+        self.is_in_key = true;
+        self.is_strict |= !has_first_format;
+    }
+
     /// Explains why a value of this column could not be converted.
     pub fn failure_reason(&self) -> &'static str {
         match self.form {
             Conversion::Integer { is_unsigned: true } if self.schema.kind == SchemaType::Int64 => {
                 "the value is 2^63 or more; hint: set bigint.unsigned.handling.mode=precise"
+            }
+            Conversion::Boolean if self.is_in_key => {
+                "the value is neither 0 nor 1, so its row would get another row's key; hint: list \
+                 other columns in message.key.columns"
+            }
+            Conversion::Date(_) | Conversion::DateTime(_) if self.is_in_key => {
+                "the date does not exist, so its row cannot get a key of its own; hint: list \
+                 other columns in message.key.columns"
             }
             Conversion::Boolean => "the value is neither 0 nor 1",
             Conversion::Date(_) | Conversion::DateTime(_) => "the date does not exist",

@@ -9,6 +9,7 @@ mod golden;
 mod migrations;
 mod snapshots;
 mod transactions;
+mod unlogged;
 mod values;
 
 use std::collections::BTreeSet;

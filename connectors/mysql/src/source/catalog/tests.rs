@@ -55,7 +55,12 @@ fn created_tables_have_their_columns_and_keys() {
     ] {
         assert_eq!(after(&[sql], Dialect::default()), expected, "{sql}");
     }
-    let dialect = Dialect { is_mariadb: true, has_ansi_quotes: true, has_plain_backslashes: true };
+    let dialect = Dialect {
+        is_mariadb: true,
+        has_ansi_quotes: true,
+        has_plain_backslashes: true,
+        coerces: false,
+    };
     let sql = r#"CREATE TABLE "t" ("a" CHAR DEFAULT '\' /*M!100100 NOT NULL */)"#;
     assert_eq!(after(&[sql], dialect), r"a CHAR/latin1!=\ []");
 }

@@ -46,7 +46,7 @@ pub fn apply_clauses(
     }
     let mut new_keys = Vec::new();
     for (index, clause) in clauses.iter().enumerate() {
-        let former = Some(table).filter(|_| !is_repeated(clauses, index));
+        let former = (!is_repeated(clauses, index)).then_some(table);
         match clause {
             Clause::AddKey(key) => new_keys.push(key.clone()),
             _ => new_keys.extend(columns.add_or_move(former, clause)?.and_then(key_of)),

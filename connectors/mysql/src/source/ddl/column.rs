@@ -12,6 +12,9 @@ pub struct DeclaredColumn {
     pub column: Column,
     pub is_primary: bool,
     pub is_unique: bool,
+    /// Whether there is a default other than null, which may be an expression.
+    pub has_default: bool,
+    pub is_generated: bool,
     pub position: Option<ColumnPosition>,
 }
 
@@ -31,8 +34,14 @@ pub fn parse_column(mut cursor: Cursor<'_>) -> Result<DeclaredColumn, String> {
     let is_serial = cursor.is_at(&["SERIAL"]);
     let column = parse_type(name, &mut cursor)
         .ok_or_else(|| format!("the type of column {name} is not known"))?;
-    let mut declared =
-        DeclaredColumn { column, is_primary: false, is_unique: false, position: None };
+    let mut declared = DeclaredColumn {
+        column,
+        is_primary: false,
+        is_unique: false,
+        has_default: false,
+        is_generated: false,
+        position: None,
+    };
     if is_serial {
         declared.make_serial();
     }
@@ -106,7 +115,10 @@ impl DeclaredColumn {
         } else if cursor.eat("SERIAL DEFAULT VALUE") {
             self.make_serial();
         } else if cursor.eat("DEFAULT") {
+            self.has_default = !cursor.is_at(&["NULL"]);
             set_default(cursor, column);
+        } else if cursor.eat("AS") {
+            self.is_generated = true;
         } else if cursor.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
             self.is_unique = true;
         } else if cursor.eat_any(&["PRIMARY KEY", "KEY"]) {
@@ -146,7 +158,7 @@ fn default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
         bits.map(|bits| format!("{bits:b}"))
     };
     let word = match cursor.take()? {
-        Token::Text(text) => return Some(text.clone()).filter(|_| !is_bit),
+        Token::Text(text) => return (!is_bit).then(|| text.clone()),
         Token::Word(word) => word,
         _ => return None,
     };

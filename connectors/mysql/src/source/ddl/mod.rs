@@ -5,11 +5,14 @@
 
 mod alteration;
 mod column;
+mod foreign_key;
 mod statement;
 mod table;
 mod tokens;
 
 pub use alteration::apply_clauses;
+pub use column::DeclaredColumn;
+pub use foreign_key::{ForeignKey, ReferentialAction, cascading_keys};
 pub use statement::{Body, Statement};
-pub use table::{Clause, has_cascading_key};
+pub use table::{Clause, UnloggedRows};
 pub use tokens::{Dialect, Token, tokens};

@@ -12,15 +12,14 @@ const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIG
 /// Modifiers between `CREATE` or `ALTER` and the object type.
 const MODIFIERS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
 
-/// `ALTER TABLE` clauses that add or remove rows without logging them.
-const UNLOGGED_ROWS: [&str; 9] = [
+/// `ALTER TABLE` clauses that add or remove rows without logging them. A table whose tablespace is
+/// discarded cannot be read until another is imported.
+const UNLOGGED_ROWS: [&str; 7] = [
     "TRUNCATE PARTITION",
     "DROP PARTITION",
     "EXCHANGE PARTITION",
     "CONVERT PARTITION",
     "CONVERT TABLE",
-    "DISCARD TABLESPACE",
-    "DISCARD PARTITION",
     "IMPORT TABLESPACE",
     "IMPORT PARTITION",
 ];
@@ -80,6 +79,8 @@ pub enum Body {
 struct Parser<'a> {
     cursor: Cursor<'a>,
     database: &'a str,
+    /// [`Dialect::coerces`]
+    coerces: bool,
 }
 
 impl Statement {
@@ -89,7 +90,8 @@ impl Statement {
             "BEGIN" => Statement::Begin,
             _ => {
                 let tokens = tokens(sql, dialect);
-                let mut parser = Parser { cursor: Cursor(&tokens), database };
+                let mut parser =
+                    Parser { cursor: Cursor(&tokens), database, coerces: dialect.coerces };
                 parser.statement().unwrap_or(Statement::Other)
             }
         }
@@ -250,7 +252,7 @@ impl Parser<'_> {
 
     fn body(&mut self) -> Option<Body> {
         let group = self.cursor.group();
-        let mut inner = Parser { cursor: group.unwrap_or(self.cursor), database: self.database };
+        let mut inner = Parser { cursor: group.unwrap_or(self.cursor), ..*self };
         if inner.cursor.eat("LIKE") {
             return inner.table().map(Body::Like);
         }
@@ -266,6 +268,7 @@ impl Parser<'_> {
 
     fn alter(&mut self) -> Option<Statement> {
         let cursor = &mut self.cursor;
+        let is_ignoring = cursor.is_at(&["IGNORE", "ONLINE IGNORE"]);
         while cursor.eat_any(&MODIFIERS) {}
         if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
             let is_named = !cursor.is_at(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"]);
@@ -280,7 +283,7 @@ impl Parser<'_> {
         if self.cursor.is_at(&UNLOGGED_ROWS) {
             let adds_rows = self.cursor.is_at(&["EXCHANGE", "IMPORT", "CONVERT TABLE"]);
             let creates_other_table = self.cursor.is_at(&["CONVERT PARTITION"]);
-            let is_truncation = self.cursor.is_at(&["TRUNCATE", "DROP", "DISCARD"]);
+            let is_truncation = self.cursor.is_at(&["TRUNCATE", "DROP"]);
             let partition = self.cursor.eat("EXCHANGE PARTITION").then(|| self.cursor.name());
             let partition = partition.flatten().map(str::to_owned);
             let operation = UnloggedRows {
@@ -304,6 +307,9 @@ impl Parser<'_> {
             } else {
                 clauses.push(table::clause(part.cursor));
             }
+        }
+        if is_ignoring || self.coerces {
+            clauses.push(Ok(vec![Clause::Coercion { deletes_duplicates: is_ignoring }]));
         }
         let clauses = clauses.into_iter().collect::<Result<Vec<_>, _>>().map(|all| all.concat());
         Some(Statement::AlterTable { name, to, clauses })
@@ -360,7 +366,7 @@ impl Parser<'_> {
     }
 
     fn parts(&self) -> impl Iterator<Item = Parser<'_>> {
-        self.cursor.parts().map(|cursor| Parser { cursor, database: self.database })
+        self.cursor.parts().map(|cursor| Parser { cursor, ..*self })
     }
 }
 

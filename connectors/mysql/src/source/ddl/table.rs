@@ -1,7 +1,7 @@
 //! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Performs no I/O.
 
 use super::column::{DeclaredColumn, parse_column};
-use super::tokens::{Cursor, Dialect, Token, tokens};
+use super::tokens::{Cursor, Token};
 use crate::source::definition::{PRIMARY, TableName};
 
 /// Keywords that start a table element other than a column or a unique key.
@@ -55,6 +55,22 @@ pub enum Clause {
     },
     /// An operation on partitions or tablespaces that adds or removes rows, possibly also in a second table.
     UnloggedRows(UnloggedRows),
+    /// A SQL mode or `IGNORE` that makes the server change the rows that do not fit the other
+    /// clauses, instead of rejecting the statement.
+    Coercion {
+        deletes_duplicates: bool,
+    },
+}
+
+impl Clause {
+    /// Returns the old and the new name of a column that the clause may rename.
+    pub fn renamed_column(&self) -> Option<(&str, &str)> {
+        match self {
+            Clause::Change { name, declared, .. } => Some((name, &declared.column.name)),
+            Clause::Rename { name, to } => Some((name, to)),
+            _ => None,
+        }
+    }
 }
 
 /// An operation on partitions or tablespaces.
@@ -67,7 +83,7 @@ pub struct UnloggedRows {
     pub creates_other_table: bool,
     /// Whether the operation only discards rows.
     pub is_truncation: bool,
-    /// The first partition that the operation names.
+    /// The partition that is exchanged with the other table.
     pub partition: Option<String>,
 }
 
@@ -108,15 +124,6 @@ fn part(mut cursor: Cursor<'_>, is_lenient: bool) -> Result<Option<Clause>, Stri
         return Ok(None);
     }
     Ok(Some(Clause::Add { declared: parse_column(cursor)?, is_lenient }))
-}
-
-/// Returns true if a `CREATE TABLE` statement has a foreign key that changes the table's rows.
-pub fn has_cascading_key(sql: &str) -> bool {
-    let actions = ["ON DELETE CASCADE", "ON DELETE SET", "ON UPDATE CASCADE", "ON UPDATE SET"];
-    tokens(sql, Dialect::default()).iter().any(|token| {
-        let Token::Group(elements) = token else { return false };
-        (0..elements.len()).any(|start| Cursor(&elements[start..]).is_at(&actions))
-    })
 }
 
 /// Parses an index definition, starting at its name. `fallback` is used if it has no name.

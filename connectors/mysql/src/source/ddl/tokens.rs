@@ -15,6 +15,8 @@ pub struct Dialect {
     pub has_ansi_quotes: bool,
     /// `NO_BACKSLASH_ESCAPES`
     pub has_plain_backslashes: bool,
+    /// Whether the mode is not strict, so that the server changes values to fit their columns.
+    pub coerces: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

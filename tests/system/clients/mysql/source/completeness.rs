@@ -96,7 +96,9 @@ impl Pipeline {
         let mut events = Events::new(node, "srv.");
         events.expect(worker, &[r#"t r {"id":1}"#]).await;
         self.wait_for_warning("only some tables of database inventory");
-        self.wait_for_warning("including inventory.child");
+        assert!(!self.status().contains("foreign key"), "no parent row has been deleted");
+        database.sql("INSERT INTO t VALUES (9, 0); DELETE FROM t WHERE id = 9");
+        self.wait_for_warning("the foreign key of inventory.child");
 
         database.sql(
             "SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO child VALUES (1, ~0, '0000-00-00');
@@ -187,11 +189,12 @@ async fn only_the_commit_of_a_two_phase_alter_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_defaults_and_truncations_are_warnings_but_unlogged_rows_fail_the_task() {
+async fn without_snapshots_removed_partitions_are_warnings_but_unlogged_rows_fail_the_task() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let pipeline = Pipeline::start(database);
     let Pipeline { worker, node, database, .. } = &pipeline;
-    pipeline.configure(&[]);
+    let never = ("snapshot.mode", "never");
+    pipeline.configure(&[never]);
     Events::new(node, "srv.").ids_until(worker, 1).await;
     database.sql(
         "SET sql_mode = ALLOW_INVALID_DATES; ALTER TABLE t ADD day DATE DEFAULT '2024-02-30', ADD zero DATE DEFAULT '0000-00-00',
@@ -202,7 +205,7 @@ async fn lost_defaults_and_truncations_are_warnings_but_unlogged_rows_fail_the_t
     pipeline.wait_for_warning("no default for day, code, because");
     pipeline.wait_for_warning("without logging them");
     // An exchange with an empty table archives the partition.
-    pipeline.configure(&[("skipped.operations", "d")]);
+    pipeline.configure(&[never, ("skipped.operations", "d")]);
     database.sql(
         "SET sql_mode = ALLOW_INVALID_DATES; CREATE TABLE archive LIKE staged;
          ALTER TABLE t TRUNCATE PARTITION p0; ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE archive",

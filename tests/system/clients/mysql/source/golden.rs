@@ -14,6 +14,10 @@ use crate::clients::node::Node;
 /// Suffixes of paths whose values vary between runs or server versions.
 const VOLATILE: [&str; 5] = ["ts_ms", "ts_us", "ts_ns", "source.pos", "source.thread"];
 
+/// Turns off automatic snapshots. Debezium has none, so its topics keep the old rows after the golden
+/// statements have added columns, changed a key and swapped tables.
+const NO_DATA: (&str, &str) = ("snapshot.mode", "no_data");
+
 /// Intentional differences, as a path suffix and Debezium's value.
 const DIFFERENT: [(&str, &str); 15] = [
     // The field's default, which converters write in place of null.
@@ -130,6 +134,10 @@ async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Js
     put(worker, "golden", &config(database, node, "golden", &extra));
     let mut events = Events::new(node, "golden");
     events.expect(worker, &[r#"uniques r {"note":"a","code":1}"#]).await;
+    request(worker, "PUT", "/connectors/golden/stop", None);
+    worker.wait_for_states("golden", "STOPPED");
+    put(worker, "golden", &config(database, node, "golden", &[extra[0], NO_DATA]));
+    request(worker, "PUT", "/connectors/golden/resume", None);
     database.sql(&file("changes.sql"));
     events.until(worker, |events| events.all.len() >= golden.len()).await;
     let pairs = by_topic(&events.all).into_iter().zip(by_topic(golden));
@@ -161,7 +169,7 @@ async fn events_of_mysql_match_debezium() {
     // Restart a connector that first started after transactions were purged. A functional index has
     // a hidden column.
     database.sql("FLUSH BINARY LOGS; PURGE BINARY LOGS TO 'mysql-bin.000002'");
-    put(&worker, "late", &config(&database, &node, "late", &[("snapshot.mode", "no_data")]));
+    put(&worker, "late", &config(&database, &node, "late", &[NO_DATA]));
     let offsets = || worker.send("GET", "/connectors/late/offsets", None).1;
     wait(|| Some(offsets()).filter(|text| text.contains("gtids") && !text.contains("snapshot")));
     request(&worker, "POST", "/connectors/late/tasks/0/restart", None);
@@ -197,7 +205,7 @@ async fn events_of_mariadb_match_debezium_whose_offsets_and_history_are_taken_ov
         }
         let last =
             golden.iter().position(|event| summary(event).starts_with(last)).expect("an event");
-        let extra = [("skipped.operations", "none"), ("include.schema.changes", "false")];
+        let extra = [("skipped.operations", "none"), ("include.schema.changes", "false"), NO_DATA];
         let config = config(&database, &node, name, &extra);
         let stopped =
             [("name", name.into()), ("config", config), ("initial_state", "STOPPED".into())];

@@ -1,0 +1,166 @@
+//! Tests that the topics follow the changes for which the binary log has no rows.
+
+use std::collections::BTreeMap;
+
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+
+use super::{Database, Events, at, config, put, request};
+use crate::clients::connect::{Worker, wait};
+use crate::clients::node::Node;
+
+const TABLES: &str = "
+    CREATE TABLE marker (id INT PRIMARY KEY, n INT); INSERT INTO marker VALUES (1, 0);
+    CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(4, 1) DEFAULT 7, secret INT);
+    INSERT INTO t VALUES (1, 1.2, 42), (2, NULL, 42), (3, 3.6, 42);
+    CREATE TABLE parts (id INT PRIMARY KEY, n INT) PARTITION BY LIST (id DIV 10)
+      (PARTITION p0 VALUES IN (0), PARTITION p1 VALUES IN (1), PARTITION p2 VALUES IN (2));
+    INSERT INTO parts VALUES (1, 0), (2, 0), (3, 0), (11, 0), (21, 0);
+    CREATE TABLE late (id INT PRIMARY KEY, n INT); INSERT INTO late VALUES (1, 0), (2, 0), (3, 0)";
+const WITHOUT_LATE: (&str, &str) = ("table.exclude.list", "inventory.late");
+
+/// Statements, each with the table that they change.
+const CHANGES: [(&str, &str); 9] = [
+    ("t", "ALTER TABLE t MODIFY n DECIMAL(4, 0), RENAME COLUMN secret TO tax"),
+    ("t", "ALTER TABLE t DROP n; ALTER TABLE t ADD n INT NOT NULL DEFAULT 5"),
+    (
+        "t",
+        "CREATE TABLE _t_new (id BIGINT PRIMARY KEY, tax INT, n INT); INSERT INTO _t_new SELECT * FROM t WHERE id > 1;
+         RENAME TABLE t TO _t_old, _t_new TO t; DROP TABLE _t_old",
+    ),
+    ("t", "TRUNCATE t; INSERT INTO t VALUES (3, 42, 1), (4, 42, NULL)"),
+    ("t", "DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (4, 8), (5, 9)"),
+    ("t", "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (n); DELETE FROM t WHERE id = 4"),
+    ("parts", "ALTER TABLE parts DROP PARTITION p2; ALTER TABLE parts TRUNCATE PARTITION p1"),
+    (
+        "parts",
+        "CREATE TABLE staged (id INT PRIMARY KEY, n INT); INSERT INTO staged VALUES (2, 1), (4, 1), (5, 1);
+         ALTER TABLE parts EXCHANGE PARTITION p0 WITH TABLE staged",
+    ),
+    ("staged", "ALTER TABLE late ADD gone INT NOT NULL; UPDATE staged SET n = 2 WHERE id = 1"),
+];
+
+struct Pipeline {
+    worker: Worker,
+    node: Node,
+    database: Database,
+    events: Events,
+    _directory: TempDir,
+}
+
+impl Pipeline {
+    fn configure(&self, extra: &[(&str, &str)]) {
+        let own = [
+            ("column.exclude.list", "inventory.t.secret"),
+            ("incremental.snapshot.chunk.size", "2"),
+        ];
+        let config = config(&self.database, &self.node, "srv", &[extra, &own].concat());
+        put(&self.worker, "srv", &config);
+    }
+
+    /// Waits until a table's topic has the same rows as the table.
+    async fn assert_copied(&mut self, table: &str) {
+        let rows = self.database.sql(&format!("SELECT id, n FROM {table} ORDER BY id"));
+        self.events.until(&self.worker, |events| copy(events, table) == rows).await;
+    }
+
+    /// Waits until the stored offset is past all changes, and has no pending snapshot.
+    fn settle(&self) {
+        self.database.sql("FLUSH BINARY LOGS; UPDATE marker SET n = n + 1");
+        let logs = self.database.sql("SHOW BINARY LOGS");
+        let file = logs.lines().last().and_then(|line| line.split('\t').next()).expect("a file");
+        wait(|| {
+            let offsets = self.worker.send("GET", "/connectors/srv/offsets", None).1;
+            (offsets.contains(file) && !offsets.contains("incremental_snapshot")).then_some(())
+        });
+    }
+
+    fn stop(&self) {
+        request(&self.worker, "PUT", "/connectors/srv/stop", None);
+        self.worker.wait_for_states("srv", "STOPPED");
+    }
+
+    fn resume(&self, extra: &[(&str, &str)]) {
+        self.configure(extra);
+        request(&self.worker, "PUT", "/connectors/srv/resume", None);
+    }
+}
+
+/// Returns the `id` and `n` of the rows that a sink would have, as the client prints them.
+fn copy(events: &Events, table: &str) -> String {
+    let topic = format!("srv.inventory.{table}");
+    let mut rows = BTreeMap::new();
+    for event in events.all.iter().filter(|event| at(event, "topic").as_str() == Some(&topic)) {
+        let key = at(event, "key.payload").to_string();
+        match at(event, "value.payload.after") {
+            Json::Null => _ = rows.remove(&key),
+            row => _ = rows.insert(key, row),
+        }
+    }
+    let mut rows: Vec<_> = rows.into_values().collect();
+    rows.sort_by_key(|row| at(row, "id").as_i64());
+    let line = |row: &Json| format!("{}\t{}", at(row, "id"), at(row, "n")).replace('"', "");
+    rows.into_iter().map(line).collect::<Vec<_>>().join("\n").replace("null", "NULL")
+}
+
+async fn topics_follow_their_tables(database: Database) {
+    const TEXT: (&str, &str) = ("decimal.handling.mode", "string");
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    database.sql(TABLES);
+    let events = Events::new(&node, "srv.");
+    let mut pipeline = Pipeline { worker, node, database, events, _directory: directory };
+    pipeline.configure(&[TEXT, WITHOUT_LATE]);
+    pipeline.assert_copied("t").await;
+    for (table, statements) in CHANGES {
+        pipeline.database.sql(statements);
+        pipeline.assert_copied(table).await;
+    }
+
+    // The connector reads these statements when their table is already gone.
+    pipeline.stop();
+    pipeline.database.sql("ALTER TABLE staged ADD more INT NOT NULL; DROP TABLE staged");
+    pipeline.resume(&[]);
+    pipeline.assert_copied("late").await;
+    pipeline.events.until(&pipeline.worker, |events| copy(events, "staged").is_empty()).await;
+    pipeline.settle();
+    let status = pipeline.worker.send("GET", "/connectors/srv/status", None).1;
+    assert!(!status.contains("skipped") && !status.contains("snapshot"), "{status}");
+
+    // A new snapshot finds the deletes that it replaces.
+    pipeline.stop();
+    pipeline.database.sql("SET sql_log_bin = 0; DELETE FROM late WHERE id = 2");
+    pipeline.resume(&[("snapshot.mode", "always")]);
+    pipeline.assert_copied("late").await;
+    pipeline.settle();
+
+    // Without snapshots, deletes are still derived.
+    pipeline.stop();
+    pipeline.database.sql("ALTER TABLE late DROP n, ADD n INT DEFAULT 99; TRUNCATE parts");
+    pipeline.resume(&[("snapshot.mode", "no_data")]);
+    pipeline.settle();
+    pipeline.database.sql("INSERT INTO late (id, gone, n) VALUES (7, 0, 7)");
+    let Pipeline { worker, events, .. } = &mut pipeline;
+    events.until(worker, |events| copy(events, "late").ends_with("7\t7")).await;
+    assert_eq!(copy(events, "late"), "1\t0\n3\t0\n7\t7");
+    pipeline.assert_copied("parts").await;
+
+    for event in &pipeline.events.all {
+        let row = at(event, "value.payload.after");
+        assert!(row.get("secret").or(row.get("tax")).is_none(), "{event}");
+        assert_ne!(at(event, "value.payload.op").as_str(), Some("t"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn topics_follow_their_tables_on_mariadb() {
+    let Some(database) = Database::mariadb(&[]) else { return };
+    topics_follow_their_tables(database).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn topics_follow_their_tables_on_mysql() {
+    let Some(database) = Database::mysql(&[]) else { return };
+    topics_follow_their_tables(database).await;
+}
