@@ -53,6 +53,7 @@ jobs:
         uses: ./.github/actions/cross-tools
       - if: runner.os == 'macOS'
         run: rustup toolchain install
+      - uses: ./.github/actions/java
       - run: cargo xtask package ${{ matrix.targets }}
       - uses: actions/upload-artifact@v4
         with:

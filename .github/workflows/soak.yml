@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The system tests create network namespaces, mount file systems and trace processes.
       options: --privileged --init
     steps:

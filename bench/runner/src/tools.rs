@@ -138,8 +138,9 @@ impl Tools {
                     let directory =
                         library.parent().context("librdkafka has no parent directory")?;
                     let mut compiler = Command::new("cc");
-                    compiler.arg("-O2").arg(sources.join("client.c")).arg(&library).arg("-o");
-                    compiler.arg(&program).arg(format!("-Wl,-rpath,{}", directory.display()));
+                    compiler.args(["-std=gnu23", "-O2"]).arg(sources.join("client.c"));
+                    compiler.arg(&library).arg("-o").arg(&program);
+                    compiler.arg(format!("-Wl,-rpath,{}", directory.display()));
                     ensure!(compiler.status()?.success(), "{compiler:?} failed");
                 }
                 Ok(Command::new(program))

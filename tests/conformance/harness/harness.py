@@ -18,10 +18,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
-P = TypeVar("P", bound="Process")
+from typing import Any
 
 BINARY = os.environ.get("OTTLA_BINARY", str(Path(__file__).resolve().parents[3] / "target/debug/ottla"))
 # The timeout for slow operations, such as a failover on a busy machine.
@@ -95,7 +92,7 @@ def attempts(seconds: float) -> Iterator[None]:
         yield
 
 
-def until(probe: Callable[[], T | None], what: str, seconds: float = 30) -> T:
+def until[T](probe: Callable[[], T | None], what: str, seconds: float = 30) -> T:
     """Returns the first true value of `probe`. An exception fails the test immediately."""
     for _ in attempts(seconds):
         if seen := probe():
@@ -103,7 +100,7 @@ def until(probe: Callable[[], T | None], what: str, seconds: float = 30) -> T:
     raise AssertionError(f"expected within {seconds} s: {what}; last seen: {seen!r}")
 
 
-async def until_async(probe: Callable[[], Awaitable[T | None]], what: str, seconds: float = 30) -> T:
+async def until_async[T](probe: Callable[[], Awaitable[T | None]], what: str, seconds: float = 30) -> T:
     """Like `until`, but does not block the event loop."""
     for pause in _pauses(seconds):
         await asyncio.sleep(pause)
@@ -112,7 +109,7 @@ async def until_async(probe: Callable[[], Awaitable[T | None]], what: str, secon
     raise AssertionError(f"expected within {seconds} s: {what}; last seen: {seen!r}")
 
 
-def eventually(check: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
+def eventually[T](check: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
     """Repeats `check` until it neither raises nor returns False, and returns its result, which may be None or empty."""
     for _ in attempts(seconds):
         try:
@@ -226,19 +223,19 @@ class Processes(ExitStack):
         self.folder = folder
         self.members: list[Process] = []
 
-    def add(self, process: P) -> P:
+    def add[P: Process](self, process: P) -> P:
         self.members.append(process)
         self.callback(lambda: print(process.tail()))
         self.callback(process.kill)
         return process
 
-    def create(self, kind: Callable[..., P], *arguments: object) -> P:
+    def create[P: Process](self, kind: Callable[..., P], *arguments: object) -> P:
         """Adds `kind(folder, *arguments)` with a new directory, and does not start it."""
         folder = self.folder / f"{len(self.members)}-{kind.__name__}"
         folder.mkdir()
         return self.add(kind(folder, *arguments))
 
-    def start(self, kind: Callable[..., P], *arguments: object) -> P:
+    def start[P: Process](self, kind: Callable[..., P], *arguments: object) -> P:
         process = self.create(kind, *arguments)
         process.start()
         return process

@@ -13,6 +13,7 @@ import java.util.Map;
 import org.apache.iceberg.catalog.TableIdentifier;
 import org.apache.iceberg.inmemory.InMemoryCatalog;
 import org.apache.iceberg.rest.CatalogHandlers;
+import org.apache.iceberg.rest.RESTCatalogProperties.SnapshotMode;
 import org.apache.iceberg.rest.RESTSerializers;
 import org.apache.iceberg.rest.requests.CreateNamespaceRequest;
 import org.apache.iceberg.rest.requests.CreateTableRequest;
@@ -89,7 +90,7 @@ public class Catalog {
             return CatalogHandlers.createTable(catalog, table.namespace(), request);
         }
         if (exchange.getRequestMethod().equals("GET")) {
-            return CatalogHandlers.loadTable(catalog, table);
+            return CatalogHandlers.loadTable(catalog, table, SnapshotMode.ALL);
         }
         Object answer = CatalogHandlers.updateTable(catalog, table, json.readValue(body, UpdateTableRequest.class));
         if (++commits % 3 == 0) {

@@ -9,7 +9,7 @@
     <dependency>
       <groupId>org.apache.iceberg</groupId>
       <artifactId>iceberg-core</artifactId>
-      <version>1.10.1</version>
+      <version>1.12.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -27,7 +27,7 @@ def go(place, program):
     for name in ("go.mod", "go.sum"):
         shutil.copy(ROOT / "tests/conformance/go" / name, place.folder)
     (place.folder / "hello.go").write_text(program)
-    return place.run(os.environ["OTTLA_GO"], "run", "hello.go")
+    return place.run("go", "run", "hello.go")
 
 
 def javascript(place, program):

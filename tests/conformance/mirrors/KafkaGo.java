@@ -21,7 +21,7 @@ final class KafkaGo implements Application {
   @Override
   public void deploy(Deployment cluster) throws Exception {
     String sources = Path.of("tests/conformance/mirrors/kafka-go").toAbsolutePath().toString();
-    Program.run(directory, System.getenv("OTTLA_GO"), "build", "-C", sources, "-o", binary);
+    Program.run(directory, "go", "build", "-C", sources, "-o", binary);
     cluster.createTopic(TOPIC, 1, Map.of());
   }
 

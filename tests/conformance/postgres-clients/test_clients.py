@@ -90,7 +90,7 @@ def program(client: str, folder: Path) -> list[str | Path]:
     if client == "node":
         return ["node", Path(os.environ["OTTLA_NODE_POSTGRES"]) / "node-client.mjs"]
     if client == "pgx":
-        run(os.environ.get("OTTLA_GO", "go"), "build", "-buildvcs=false", "-o", folder / "pgx", cwd=HERE / "pgx")
+        run("go", "build", "-buildvcs=false", "-o", folder / "pgx", cwd=HERE / "pgx")
         return [folder / "pgx"]
     return [sys.executable, "-B", HERE / f"{client}_client.py"]
 

@@ -1,8 +1,6 @@
 """The Go module, with `go test` and franz-go."""
 
 import os
-import shutil
-from pathlib import Path
 
 import pytest
 from project import BINARY, FAKE_BINARY, SOURCES, SUITE, code_blocks
@@ -12,7 +10,6 @@ README = SOURCES / "go/README.md"
 
 @pytest.fixture(scope="module")
 def project(empty_project):
-    empty_project.prepend_to_path(Path(shutil.which(os.environ["OTTLA_GO"])).parent)
     empty_project.run("go mod init orders\n" + code_blocks(README, "sh")[0])
     empty_project.write("orders_test.go", code_blocks(README, "go")[0])
     empty_project.copy(SUITE / "go/api_test.go", "api_test.go")

@@ -66,5 +66,5 @@ def test_the_lost_commit_example_fails_until_it_is_fixed(project):
 
 def test_lint(empty_project):
     """`.ci/run` runs ruff on the whole repository, so only the type checker runs here."""
-    script = '"$PYTHON" -m mypy --strict --python-version 3.10 --cache-dir "$MYPY_CACHE" "$SOURCES"'
+    script = '"$PYTHON" -m mypy --strict --cache-dir "$MYPY_CACHE" "$SOURCES"'
     empty_project.run(script, PYTHON=sys.executable, MYPY_CACHE=str(CACHE / "mypy"), SOURCES=str(SOURCES / "python/src"))

@@ -117,8 +117,10 @@ impl Clients {
 
     /// Creates a virtual environment in `directory`, unless it already has these requirements.
     pub fn python_environment(&self, directory: &Path, requirements: &Path) -> Result<()> {
-        self.install_once(directory, requirements, || {
-            run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(directory))?;
+        self.install_once(directory, &[requirements, &self.root.join(".python-version")], || {
+            // A version manager finds `.python-version` from the working directory.
+            let mut python = Command::new("python3");
+            run(python.args(["-m", "venv", "--clear"]).arg(directory).current_dir(&self.root))?;
             let pip = directory.join("bin/pip");
             run(Command::new(pip).args(["install", "--quiet", "--requirement"]).arg(requirements))
         })
@@ -151,12 +153,12 @@ impl Clients {
         // The copied suites import `../harness/harness.mjs`.
         let module = self.sources("harness").join("harness.mjs");
         let harness = self.cache.join("harness");
-        self.install_once(&harness, &module, || {
+        self.install_once(&harness, &[&module], || {
             fs::create_dir_all(&harness)?;
             fs::copy(&module, harness.join("harness.mjs"))?;
             Ok(())
         })?;
-        self.install_once(&directory, &sources.join("package-lock.json"), || {
+        self.install_once(&directory, &[&sources.join("package-lock.json")], || {
             run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&directory))
         })?;
         Ok(directory)
@@ -165,24 +167,11 @@ impl Clients {
     /// Builds a Go suite with the modules in its go.sum, and returns the binary.
     pub fn go(&self, sources: &str) -> Result<PathBuf> {
         let suite = self.cache.join(format!("{sources}.test"));
-        run(Command::new(self.go_tool()?)
+        run(Command::new("go")
             .args(["test", "-c", "-o"])
             .arg(&suite)
             .current_dir(self.sources(sources)))?;
         Ok(suite)
-    }
-
-    /// Returns the system's Go, or one from PyPI if the system's is missing or too old for the
-    /// modules.
-    pub fn go_tool(&self) -> Result<PathBuf> {
-        let sources = self.sources("go");
-        let probe = Command::new("go").args(["list", "-m"]).current_dir(&sources).output();
-        if probe.is_ok_and(|output| output.status.success()) {
-            return Ok(PathBuf::from("go"));
-        }
-        let directory = self.cache.join("go");
-        self.python_environment(&directory, &sources.join("requirements.txt"))?;
-        Ok(directory.join("bin/go"))
     }
 
     /// Returns a class path with Apache Kafka, its clients and its tools.
@@ -206,7 +195,7 @@ impl Clients {
     /// Downloads a Maven project's dependencies and returns their class path.
     fn maven_dependencies(&self, project: &Path, name: &str) -> Result<String> {
         let directory = self.cache.join(name);
-        self.install_once(&directory, project, || {
+        self.install_once(&directory, &[project], || {
             // Otherwise jars from another release would stay on the class path.
             if directory.exists() {
                 fs::remove_dir_all(&directory)?;
@@ -327,18 +316,18 @@ impl Clients {
         run(Command::new("apt-get").args(["install", "--yes", "--quiet", "kcat"]))
     }
 
-    /// Runs `install`, unless `directory` was already installed from the same content of `expected`.
+    /// Runs `install`, unless `directory` was already installed from the same content of `inputs`.
     fn install_once(
         &self,
         directory: &Path,
-        expected: &Path,
+        inputs: &[&Path],
         install: impl Fn() -> Result<()>,
     ) -> Result<()> {
         let name = directory.file_name().unwrap_or_default().to_string_lossy();
         // Test suites that run in parallel need the same clients.
         let _lock = lock_file(&self.cache.join(format!("{name}.lock")))?;
         let stamp = self.cache.join(format!("{name}.installed"));
-        let expected = fs::read(expected)?;
+        let expected = inputs.iter().map(fs::read).collect::<Result<Vec<_>, _>>()?.concat();
         if fs::read(&stamp).is_ok_and(|installed| installed == expected) && directory.exists() {
             return Ok(());
         }

@@ -34,7 +34,7 @@ fn start_with(threads: usize, additional: &str) -> Cluster {
         fs::write(setup.directory().join("hang.c"), include_str!("hang.c")).expect("writable");
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o", "hang.so", "hang.c"]).current_dir(&directory);
-        compiler.args(["-Wall", "-Werror"]);
+        compiler.args(["-std=gnu23", "-Wall", "-Werror"]);
         assert!(compiler.status().expect("a C compiler").success());
         setup
             .env("LD_PRELOAD", &format!("{directory}/hang.so"))

@@ -8,7 +8,8 @@ use anyhow::Result;
 use harness::{Clients, cache_directory, target_directory};
 
 use crate::commands;
-use crate::install::CondaEnvironment;
+
+const STATICCHECK: &str = "honnef.co/go/tools/cmd/staticcheck@v0.8.2";
 
 /// Options for `cargo xtask test-kit`.
 #[derive(Debug, clap::Args)]
@@ -29,12 +30,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let cache = clients.cache.join("test-kit");
     let python = clients.cache.join("test-kit-python");
     clients.python_environment(&python, &sources.join("requirements.txt"))?;
-    let staticcheck = CondaEnvironment {
-        name: "staticcheck",
-        packages: &["staticcheck=2026.1"],
-        with_dependencies: false,
-        hint: "install micromamba",
-    };
+    let go_programs = cache.join("bin");
+    commands::run(Command::new("go").args(["install", STATICCHECK]).env("GOBIN", &go_programs))?;
 
     let mut pytest = Command::new(python.join("bin/python"));
     pytest.args(["-m", "pytest"]).current_dir(sources);
@@ -44,7 +41,6 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     pytest.env("OTTLA_BINARY", binary);
     pytest.env("OTTLA_XTASK", target_directory(root).join("debug/xtask"));
     pytest.env("OTTLA_CACHE", cache);
-    pytest.env("OTTLA_GO", clients.go_tool()?);
-    pytest.env("OTTLA_STATICCHECK", staticcheck.install()?.join("bin/staticcheck"));
+    pytest.env("OTTLA_STATICCHECK", go_programs.join("staticcheck"));
     commands::run(pytest.env("PYTHONDONTWRITEBYTECODE", "1"))
 }

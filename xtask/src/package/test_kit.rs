@@ -35,7 +35,7 @@ pub fn check_toolchains() -> Result<()> {
     ensure!(
         is_on_path("mvn"),
         "cannot build the JUnit extension without Maven\n\
-         hint: install Maven and JDK 17 or later, or pass `--only server` to skip the test kit"
+         hint: install Maven and JDK 25 or later, or pass `--only server` to skip the test kit"
     );
     Ok(())
 }

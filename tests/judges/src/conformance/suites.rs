@@ -311,7 +311,6 @@ fn manual(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Com
     command.current_dir(clients.sources("manual"));
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_KAFKAJS", clients.kafkajs()?);
-    command.env("OTTLA_GO", clients.go_tool()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }
@@ -325,7 +324,6 @@ fn postgres_clients(clients: &Clients, against: &Target, choice: Choice<'_>) -> 
     command.current_dir(clients.sources("postgres-clients"));
     command.env("OTTLA_JDBC_CLASSPATH", clients.postgres_jdbc()?);
     command.env("OTTLA_NODE_POSTGRES", clients.node_postgres()?);
-    command.env("OTTLA_GO", clients.go_tool()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }
@@ -423,7 +421,6 @@ fn mirrors(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Co
     let mut command = cluster(clients, against, choice, "Mirrors")?;
     command.env("OTTLA_ZOOKEEPER_CLASSPATH", clients.zookeeper_jars()?);
     command.env("OTTLA_PYTHON", clients.python()?);
-    command.env("OTTLA_GO", clients.go_tool()?);
     command.env("OTTLA_DEBEZIUM_PLUGINS", clients.debezium()?);
     command.current_dir(&clients.root);
     Ok(command)

@@ -30,7 +30,7 @@ pub fn write_library(package: &Package) -> Result<()> {
     commands::run(&mut maven).map_err(|error| {
         anyhow!(
             "cannot build the JUnit extension: {error:#}\n\
-             hint: Maven needs JDK 17 or later and access to Maven Central; \
+             hint: Maven needs JDK 25 or later and access to Maven Central; \
              `--only server` skips the test kit"
         )
     })?;

@@ -4,16 +4,13 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING, Literal
+from typing import Literal, Self
 from urllib.parse import quote
 
 from ottla._control import Control
 from ottla._errors import OttlaError
 from ottla._fault import Action, Fault
 from ottla._process import Process
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 Service = Literal["registry", "sql", "console"]
 
@@ -94,7 +91,7 @@ class Cluster:
         self.console_url: str | None = addresses.get("console")
         self._control = Control(self.control_url, timeout)
 
-    def __enter__(self) -> "Self":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:

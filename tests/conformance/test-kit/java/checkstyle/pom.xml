@@ -15,11 +15,10 @@
           <violationSeverity>warning</violationSeverity>
         </configuration>
         <dependencies>
-          <!-- Later major versions need Java 21. -->
           <dependency>
             <groupId>com.puppycrawl.tools</groupId>
             <artifactId>checkstyle</artifactId>
-            <version>12.3.1</version>
+            <version>14.6.0</version>
           </dependency>
         </dependencies>
       </plugin>

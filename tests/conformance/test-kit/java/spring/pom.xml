@@ -12,6 +12,7 @@
   <version>1</version>
 
   <properties>
+    <java.version>25</java.version>
     <argLine>-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dlogging.level.root=warn</argLine>
   </properties>
 
