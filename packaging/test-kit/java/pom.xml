@@ -27,7 +27,8 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>6.1.3</version>
+      <!-- The extension runs with JUnit 5 and 6, so it must not use what only 6 has. -->
+      <version>5.14.4</version>
       <scope>provided</scope>
     </dependency>
     <dependency>

@@ -65,6 +65,6 @@ def test_lint(tmp_path):
         project.copy(source, f"src/main/java/orders/{source.name}")
     project.write("src/main/java/orders/OrdersTest.java", PLAIN_TEST)
     project.write("src/main/java/orders/SpringOrdersTest.java", SPRING_TEST)
-    shutil.copytree(SUITE.parent / "harness", project.directory / "src/main/java/harness")
-    project.run("javac -Xlint:all -Werror -d classes src/main/java/harness/*.java")
+    shutil.copytree(SUITE.parent / "harness", project.directory / "src/main/java/ottla", dirs_exist_ok=True)
+    project.run("javac -Xlint:all -Werror -d classes src/main/java/ottla/*.java")
     assert "You have 0 Checkstyle violations" in project.run("mvn -B -ntp checkstyle:check")
