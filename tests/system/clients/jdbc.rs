@@ -4,8 +4,12 @@
 //! The server's time zone is currently UTC-5. For MySQL and MariaDB, which convert instants to
 //! local time and back, it was UTC-4 until 2024-11-03 06:00 UTC, like New York's.
 
+mod copies;
 mod debezium;
+mod late_rows;
 mod losses;
+
+use std::process::Command;
 
 use ottla_connect::api::json::Json;
 
@@ -35,12 +39,16 @@ const HOUR_MS: i64 = 3_600_000;
 pub struct TestDatabase<'a> {
     /// Runs statements, and returns a line for each row.
     pub sql: &'a dyn Fn(&str) -> String,
+    /// Returns a client that reads statements from its input, and prints each result at once.
+    pub client: &'a dyn Fn() -> Command,
     /// The connector's connection settings.
     pub connection: String,
     /// The column types for a timestamp without a time zone, an instant, and a generated key.
     pub local: &'a str,
     pub instant: &'a str,
     pub generated: &'a str,
+    /// A string type that ignores case.
+    pub loose: &'a str,
     /// The timestamp that sorts before all valid times.
     pub no_time: &'a str,
     /// A statement that sets the session's zone to UTC.
@@ -60,7 +68,10 @@ impl TestDatabase<'_> {
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
         // The sources above would keep polling and slow down the remaining checks.
         drop(platform);
-        let platform = Platform::start(&[&losses::TOPICS[..], &debezium::TOPICS].concat());
+        let topics = [&late_rows::TOPICS[..], &copies::TOPICS, &losses::TOPICS, &debezium::TOPICS];
+        let mut platform = Platform::start(&topics.concat());
+        self.check_late_rows(&mut platform);
+        self.check_copies(&platform);
         self.check_losses(&platform);
         self.check_debezium_sink(&platform);
     }

@@ -8,7 +8,8 @@ use crate::clients::stores::{Platform, until};
 
 const EVENTS: &str = "srv.shop.items";
 const FLAT: &str = "flat";
-pub const TOPICS: [&str; 2] = [EVENTS, FLAT];
+const IDLE: &str = "idle";
+pub const TOPICS: [&str; 3] = [EVENTS, FLAT, IDLE];
 
 const ID: &str = r#"{"field":"ID","type":"int32"}"#;
 const FIELDS: &str = r#"{"field":"ID","type":"int32"},
@@ -57,7 +58,6 @@ impl TestDatabase<'_> {
         platform.send([ProducerRecord::new(FLAT, flat).with_header("tenant", "acme")]);
         let sink = format!(
             "connector.class=io.debezium.connector.jdbc.JdbcSinkConnector\n{}\ntopics={EVENTS}
-            value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false
             insert.mode=upsert\nschema.evolution=basic\nfield.exclude.list={EVENTS}:secret",
             self.connection.replace("connection.user", "connection.username")
         );
@@ -105,6 +105,14 @@ impl TestDatabase<'_> {
         let split =
             format!("{both}\ntopics=other.shop.items\ncollection.name.format=split\ntasks.max=2");
         assert_fails(platform, "split", &split, "truncate events are rejected");
+
+        let merged =
+            format!("{sink}\n{removes}\nprimary.key.mode=record_key\ntopics={EVENTS},{IDLE}");
+        let merged = format!(
+            "{merged}\ntransforms=route\ntransforms.route.type=RegexRouter
+            transforms.route.regex=.+\ntransforms.route.replacement=merged"
+        );
+        assert_fails(platform, "merged", &merged, "would also delete another topic's rows");
 
         // Compaction or a transform can leave a tombstone without its delete event.
         let named = format!(

@@ -31,6 +31,11 @@ fn check(database: &Database) {
     database.sql(ZONE);
     let subject = TestDatabase {
         sql: &|sql| database.sql(&format!("SET sql_mode = 'STRICT_ALL_TABLES'; {sql}")),
+        client: &|| {
+            let mut client = database.client("inventory");
+            client.arg("--unbuffered");
+            client
+        },
         connection: format!(
             "connection.url={}\nconnection.user=mysqluser\nconnection.password=mysqlpw",
             database.url()
@@ -38,6 +43,7 @@ fn check(database: &Database) {
         local: "datetime",
         instant: "timestamp",
         generated: "int AUTO_INCREMENT",
+        loose: "varchar(9)",
         no_time: "0000-00-00",
         use_utc: "SET time_zone = '+00:00'",
     };

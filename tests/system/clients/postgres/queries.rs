@@ -13,15 +13,18 @@ fn times_keep_their_meaning_and_the_columns_of_the_mode_are_checked() {
     let Some(database) = Database::start() else { return };
     // The zone has no daylight saving time, so the test cannot run into a clock change.
     database.query("postgres", "ALTER DATABASE postgres SET timezone = 'America/Bogota'");
+    database.query("postgres", "CREATE EXTENSION citext");
     let url = format!("jdbc:postgresql:///postgres?host={}", database.directory.path().display());
     let subject = TestDatabase {
         sql: &|sql| database.query("postgres", sql),
+        client: &|| database.psql("postgres"),
         connection: format!(
             "connection.url={url}\nconnection.user=admin\nconnection.password={PASSWORD}"
         ),
         local: "timestamp",
         instant: "timestamptz",
         generated: "int GENERATED ALWAYS AS IDENTITY",
+        loose: "citext",
         no_time: "-infinity",
         use_utc: "SET timezone = 'UTC'",
     };
@@ -47,21 +50,33 @@ fn what_a_restricted_user_cannot_read_exactly_is_reported() {
         )
     };
     assert_invalid(&platform, "partial", &source("partial"), "SELECT on all columns");
-    platform.configure("guarded", &source("guarded\npoll.interval.ms=100"));
-    until(|| status(&platform, "guarded"), |status| status.contains("row-level security"));
-    sql("CREATE POLICY everything ON guarded USING (true)");
-    assert_eq!(numbers(&platform, "guarded", "id", 1), [1]);
-    until(|| status(&platform, "guarded"), |status| !status.contains("warnings"));
+    assert_invalid(&platform, "denied", &source("guarded"), "row-level security hides rows");
+    sql("INSERT INTO guarded VALUES (2); CREATE POLICY own ON guarded TO reader USING (id = 2)");
+    platform.configure("guarded", &source("guarded"));
+    assert_eq!(numbers(&platform, "guarded", "id", 1), [2]);
+    assert!(!status(&platform, "guarded").contains("warnings"));
 
+    let expect = |count: usize, expected: &str| {
+        let records = platform.read("lines", |records| records.len() >= count);
+        let value = records[count - 1].value_str().expect("a value");
+        assert!(value.contains(expected), "{value}");
+    };
     platform.configure("lines", &source("lines"));
-    let records = platform.read("lines", |records| records.len() >= 2);
-    let expected = [
-        r#""total":12,"lsn":"1/2","amount":0.1,"#,
-        r#""total":24,"lsn":null,"amount":1.2345678901234568E18,"#,
-    ];
-    for (record, expected) in records.iter().zip(expected) {
-        assert!(record.value_str().is_some_and(|value| value.contains(expected)), "{record:?}");
-    }
+    expect(1, r#""total":12,"lsn":"1/2","amount":{"scale":1,"value":"AQ=="},"#);
+    expect(2, r#""total":24,"lsn":null,"amount":{"scale":2,"value":"BrFOn4EvNmw1"},"#);
+
+    // A connector with an offset of an earlier release keeps its doubles.
+    let send = |method, path: &str, body| {
+        platform.worker().send(method, &format!("/connectors/lines/{path}"), body)
+    };
+    send("PUT", "stop", None);
+    let offsets = r#"{"offsets":[{"partition":{"protocol":"1","table":"public.lines"},"offset":{"incrementing":1}}]}"#;
+    until(
+        || format!("{:?}", send("PATCH", "offsets", Some(offsets))),
+        |text| text.starts_with("(200"),
+    );
+    send("PUT", "resume", None);
+    expect(3, r#""total":24,"lsn":null,"amount":1.2345678901234568E18,"#);
     let warnings = until(
         || status(&platform, "lines"),
         |status| status.contains("public.lines.amount has numbers that are rounded"),
@@ -75,6 +90,9 @@ fn warnings_about_tables_end_with_their_cause() {
     let sql = |sql| database.query("postgres", sql);
     sql("CREATE USER app PASSWORD 'app'; CREATE SCHEMA app AUTHORIZATION app;
         CREATE TABLE items (id int, n int); ALTER TABLE items ENABLE ROW LEVEL SECURITY; GRANT ALL ON items TO app;
+        CREATE POLICY large ON items USING (n > 9);
+        CREATE TABLE frozen (id int, n int); INSERT INTO frozen VALUES (1); GRANT ALL ON frozen TO app;
+        ALTER TABLE frozen ENABLE ROW LEVEL SECURITY; CREATE POLICY only_read ON frozen FOR SELECT USING (true);
         SET ROLE app; CREATE TABLE app.items (id serial, n int); INSERT INTO app.items DEFAULT VALUES;
         CREATE UNLOGGED TABLE app.cache (note text)");
     let platform = Platform::start(&["items"]);
@@ -87,6 +105,8 @@ fn warnings_about_tables_end_with_their_cause() {
     let update =
         "table.name.format=public.items\ninsert.mode=update\npk.mode=record_value\npk.fields=id";
     platform.configure("sink", &format!("{SINK}\n{url}\ntopics=items\n{update}"));
+    let frozen = format!("{SINK}\n{url}\ntopics=items\n{update}\ntable.name.format=public.frozen");
+    assert_fails(&platform, "frozen", &frozen, "keeps this user from changing a row");
     assert_invalid(
         &platform,
         "named",

@@ -1,0 +1,123 @@
+//! Checks that the sink keeps keys apart, and that its tables follow migrations.
+
+use super::{SINK, TestDatabase, assert_fails, status, with_schema};
+use crate::clients::stores::{DEAD_LETTERS, Platform, headers, until};
+
+pub const TOPICS: [&str; 6] = ["letters", "renamed", "seconds", "migrated", "collided", "rescaled"];
+
+const TEXT: &str = r#""type":"string""#;
+const TIMESTAMP: &str = r#""type":"int64","name":"org.apache.kafka.connect.data.Timestamp""#;
+
+/// Builds a record with the key `k`, and the unique value `u` unless it is a tombstone.
+fn keyed(kind: &str, key: &str, unique: Option<u32>) -> (String, String) {
+    let key = if kind == TEXT { format!("\"{key}\"") } else { key.to_owned() };
+    let field = r#"{"field":"u","type":"int32"}"#;
+    (
+        with_schema("Key", &format!(r#"{{"field":"k",{kind}}}"#), &format!(r#"{{"k":{key}}}"#)),
+        unique.map(|u| with_schema("Value", field, &format!(r#"{{"u":{u}}}"#))).unwrap_or_default(),
+    )
+}
+
+impl TestDatabase<'_> {
+    pub(super) fn check_copies(&self, platform: &Platform) {
+        let sink = format!("{SINK}\n{}\ninsert.mode=upsert\npk.mode=record_key", self.connection);
+        let TestDatabase { sql, loose, local, .. } = self;
+        sql(&format!(
+            "CREATE TABLE letters (k {loose} PRIMARY KEY, u int UNIQUE);
+            CREATE TABLE renamed (k {loose} PRIMARY KEY, u int UNIQUE);
+            CREATE TABLE seconds (k {local}(0) PRIMARY KEY, u int)"
+        ));
+        self.only_colliding_records_are_rejected(platform, &sink);
+        self.a_key_may_change_its_case_in_any_order(platform, &sink);
+        self.created_tables_follow_migrations(platform, &sink);
+        self.created_decimals_follow_a_larger_scale(platform);
+    }
+
+    fn only_colliding_records_are_rejected(&self, platform: &Platform, sink: &str) {
+        let letters = [("aB3", 1), ("Ab3", 2), ("aB3", 7654321), ("c", 7654321), ("d", 4)];
+        platform.write("letters", letters.map(|(key, u)| keyed(TEXT, key, Some(u))));
+        let times = [("1000", 1), ("1200", 2), ("5100", 3), ("5100", 4), ("5200", 5)];
+        platform.write("seconds", times.map(|(key, u)| keyed(TIMESTAMP, key, Some(u))));
+        let dead_letters = format!("{DEAD_LETTERS}\nerrors.deadletterqueue.topic.name=collided");
+        platform.configure("keys", &format!("{sink}\ntopics=letters,seconds\n{dead_letters}"));
+        let rows = "SELECT concat(k, u) FROM letters ORDER BY k";
+        self.expect(platform, "keys", rows, "aB37654321, d4");
+        self.expect(platform, "keys", "SELECT u FROM seconds ORDER BY k", "1, 4");
+        let rejected = platform.read("collided", |records| records.len() >= 4);
+        let reasons: String = rejected.iter().map(headers).collect();
+        assert_eq!(rejected.len(), 4, "{reasons}");
+        assert!(reasons.contains("different key") && reasons.contains("round"), "{reasons}");
+
+        (self.sql)(
+            "CREATE TABLE hidden (k varchar(9), u int UNIQUE); INSERT INTO hidden VALUES ('', 7654321)",
+        );
+        let settings =
+            format!("{sink}\ntopics=letters\ninsert.mode=insert\ntable.name.format=hidden");
+        assert_fails(platform, "hidden", &settings, "may quote a row");
+        assert!(!status(platform, "hidden").contains("7654321"), "the status shows no values");
+    }
+
+    /// The source has changed `a` to `A`, and `b` to `B`.
+    fn a_key_may_change_its_case_in_any_order(&self, platform: &Platform, sink: &str) {
+        (self.sql)("INSERT INTO renamed VALUES ('A', 1), ('b', 2)");
+        // The changes of `a` are replayed, and `B` overtakes the delete of `b`.
+        let records = [("a", Some(1)), ("a", None), ("B", Some(3)), ("c", Some(4))];
+        platform.write("renamed", records.map(|(key, u)| keyed(TEXT, key, u)));
+        platform.configure("renamed", &format!("{sink}\ntopics=renamed\ndelete.enabled=true"));
+        let rows = "SELECT concat(k, u) FROM renamed ORDER BY k";
+        self.expect(platform, "renamed", rows, "A1, b2, c4");
+        until(|| status(platform, "renamed"), |status| status.contains("offset 2 of renamed-0"));
+        let offsets = || platform.worker().send("GET", "/connectors/renamed/offsets", None).1;
+        until(offsets, |offsets| offsets.contains(r#""kafka_offset":2"#));
+        platform.write("renamed", [keyed(TEXT, "b", None)]);
+        self.expect(platform, "renamed", rows, "A1, B3, c4");
+        until(offsets, |offsets| offsets.contains(r#""kafka_offset":5"#));
+    }
+
+    fn created_tables_follow_migrations(&self, platform: &Platform, sink: &str) {
+        let first = r#"{"field":"n","type":"int32"},{"field":"old","type":"string"},
+            {"field":"state","type":"string","optional":true,"default":"open"}"#;
+        let second = format!(
+            r#"{{"field":"n","type":"int64","optional":true}},{{"field":"fresh","type":"string"}},
+            {{"field":"state","type":"string","optional":true,"default":"open"}},
+            {{"field":"since",{TIMESTAMP},"default":0}}"#
+        );
+        let records = [
+            ("a", first, r#"{"n":1,"old":"x","state":null}"#),
+            ("b", &second, r#"{"n":2,"fresh":"y","state":"done","since":1000}"#),
+            ("c", &second, r#"{"n":null,"fresh":"y","state":null,"since":1000}"#),
+            ("d", &second, r#"{"n":3000000000,"fresh":"y","state":null,"since":1000}"#),
+        ];
+        let record =
+            |(key, fields, row)| (keyed(TEXT, key, None).0, with_schema("Value", fields, row));
+        platform.write("migrated", records.map(record));
+        let settings = "topics=migrated\nauto.create=true\nauto.evolve=true";
+        platform.configure("migrated", &format!("{sink}\n{settings}"));
+        let columns =
+            "SELECT count(*) FROM information_schema.columns WHERE table_name = 'migrated'";
+        self.expect(platform, "migrated", columns, "6");
+        let rows = "SELECT concat_ws(' ', k, n, old, fresh, state) FROM migrated ORDER BY k";
+        self.expect(platform, "migrated", rows, "a 1 x, b 2 y done, c y, d 3000000000 y");
+        assert_eq!((self.sql)("SELECT k FROM migrated WHERE since IS NULL"), "a");
+    }
+
+    fn created_decimals_follow_a_larger_scale(&self, platform: &Platform) {
+        let record = |scale: u32| {
+            let field = format!(
+                r#"{{"field":"n","type":"bytes","name":"org.apache.kafka.connect.data.Decimal",
+                "parameters":{{"scale":"{scale}","connect.decimal.precision":"9"}}}}"#
+            );
+            (keyed(TEXT, "a", None).0, with_schema("Value", &field, r#"{"n":"BNI="}"#))
+        };
+        platform.write("rescaled", [2, 4].map(record));
+        let sink = format!(
+            "connector.class=io.debezium.connector.jdbc.JdbcSinkConnector\n{}
+            topics=rescaled\nschema.evolution=basic",
+            self.connection.replace("connection.user", "connection.username")
+        );
+        platform.configure("rescaled", &sink);
+        let exists = "SELECT count(*) FROM information_schema.tables WHERE table_name = 'rescaled'";
+        self.expect(platform, "rescaled", exists, "1");
+        self.expect(platform, "rescaled", "SELECT sum(n) FROM rescaled", "12.4634");
+    }
+}

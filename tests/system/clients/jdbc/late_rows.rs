@@ -1,0 +1,73 @@
+//! Checks that the source reads rows that commit after later rows.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Stdio};
+
+use super::{TestDatabase, numbers};
+use crate::clients::stores::{Platform, until};
+
+const MODES: [(&str, &str); 3] =
+    [("id", "incrementing"), ("time", "timestamp"), ("both", "timestamp+incrementing")];
+pub const TOPICS: [&str; 3] = ["id-racing", "time-racing", "both-racing"];
+
+/// Returns the statement that inserts a row. Rows 2 to 5 have the same time.
+fn insert(id: u32) -> String {
+    let second = if (2..=5).contains(&id) { 2 } else { id };
+    format!("INSERT INTO racing VALUES ({id}, '2024-01-01 00:00:0{second}')")
+}
+
+fn commit(mut session: Child) {
+    session.stdin.take().expect("stdin is piped").write_all(b"COMMIT;\n").expect("it is written");
+    assert!(session.wait().expect("the client exits").success());
+}
+
+impl TestDatabase<'_> {
+    pub(super) fn check_late_rows(&self, platform: &mut Platform) {
+        let TestDatabase { sql, local, .. } = self;
+        sql(&format!("CREATE TABLE racing (id int PRIMARY KEY, at {local} NOT NULL)"));
+        let [second, fourth] = [2, 4].map(|id| self.begin(&insert(id)));
+        sql(&[1, 3, 5, 6].map(insert).join("; "));
+        for (name, mode) in MODES {
+            let columns = "timestamp.column.name=at\nincrementing.column.name=id";
+            self.source(platform, name, &format!("table.whitelist=racing\nmode={mode}\n{columns}"));
+        }
+        let expect = |platform: &Platform, ids: &[i64], allows_duplicates: bool| {
+            for topic in TOPICS {
+                let mut found = numbers(platform, topic, "id", ids.len());
+                found.sort_unstable();
+                assert_eq!(found, ids, "{topic}");
+                let records = platform.read(topic, |records| records.len() >= ids.len());
+                assert!(allows_duplicates || records.len() == ids.len(), "{topic}: {records:?}");
+            }
+        };
+        // The open transactions delay no other row.
+        expect(platform, &[1, 3, 5, 6], false);
+        commit(second);
+        expect(platform, &[1, 2, 3, 5, 6], false);
+        for (name, _) in MODES {
+            let path = format!("/connectors/{name}/offsets");
+            until(|| platform.worker().send("GET", &path, None).1, |text| text.contains("digest"));
+        }
+        platform.kill_worker();
+        commit(fourth);
+        platform.start_worker();
+        expect(platform, &[1, 2, 3, 4, 5, 6], true);
+        for (name, _) in MODES {
+            platform.worker().send("DELETE", &format!("/connectors/{name}"), None);
+        }
+    }
+
+    /// Runs a statement in a transaction that stays open.
+    fn begin(&self, statement: &str) -> Child {
+        let mut client = (self.client)();
+        let mut session =
+            client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the client runs");
+        let input = session.stdin.as_mut().expect("stdin is piped");
+        writeln!(input, "BEGIN; {statement}; SELECT 'open';").expect("it is written");
+        let mut line = String::new();
+        let output = session.stdout.as_mut().expect("stdout is piped");
+        BufReader::new(output).read_line(&mut line).expect("the client responds");
+        assert_eq!(line.trim(), "open");
+        session
+    }
+}
