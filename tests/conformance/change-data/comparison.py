@@ -39,7 +39,7 @@ def compare(table: Table, source: list[dict], target: list[dict], has_iceberg_ty
     for subject, ids in keys.items():
         if ids:
             yield subject, f"ids {sorted(ids)}"
-    names = {"id", *(column.name for column in table.columns)}
+    names = {"id", *table.former_columns, *(column.name for column in table.columns)}
     if extra := {name for row in target for name in row} - names:
         yield "extra columns", str(sorted(extra))
     for column in table.columns:

@@ -12,34 +12,20 @@ from servers import PATIENCE, Node
 @dataclass(frozen=True)
 class Converter:
     class_name: str
-    # Without these settings, a null arrives as the default value of its column or type.
-    settings: dict[str, str]
     # The format that SQL reads the records with; None if their schemas are not in the registry.
     sql_format: str | None
     # The schemas keep the names of Debezium's logical types. Those of Confluent's Protobuf converter do not.
     keeps_names: bool = True
 
 
-AVRO = Converter("io.confluent.connect.avro.AvroConverter", {"ignore.default.for.nullables": "true"}, "AVRO")
-PROTOBUF = Converter(
-    "io.confluent.connect.protobuf.ProtobufConverter",
-    # ExtractNewRecordState recognizes an envelope only by its full name, which needs the enhanced support.
-    {
-        "optional.for.nullables": "true",
-        "ignore.default.for.nullables": "true",
-        "enhanced.protobuf.schema.support": "true",
-    },
-    "PROTOBUF",
-    keeps_names=False,
-)
-JSON_SCHEMA = Converter(
-    "io.confluent.connect.json.JsonSchemaConverter", {"ignore.default.for.nullables": "true"}, "JSON_SR"
-)
-JSON = Converter("org.apache.kafka.connect.json.JsonConverter", {"replace.null.with.default": "false"}, None)
+AVRO = Converter("io.confluent.connect.avro.AvroConverter", "AVRO")
+PROTOBUF = Converter("io.confluent.connect.protobuf.ProtobufConverter", "PROTOBUF", keeps_names=False)
+JSON_SCHEMA = Converter("io.confluent.connect.json.JsonSchemaConverter", "JSON_SR")
+JSON = Converter("org.apache.kafka.connect.json.JsonConverter", None)
 
 
 class Worker(Process):
-    extra_settings: ClassVar[dict[str, str]] = {}
+    extra_settings: ClassVar[dict[str, str]] = {"offset.flush.interval.ms": "1000"}
 
     def __init__(self, folder: Path, node: Node, converter: Converter) -> None:
         (port,) = free_ports(1)
@@ -51,7 +37,6 @@ class Worker(Process):
             "bootstrap.servers": node.bootstrap,
             "listeners": self.url,
             "offset.storage.file.filename": "offsets",
-            "offset.flush.interval.ms": "1000",
             # After a crash, the sinks' new consumers wait for the sessions of the old consumers to expire.
             "consumer.session.timeout.ms": "6000",
             "consumer.heartbeat.interval.ms": "1000",
@@ -60,7 +45,7 @@ class Worker(Process):
         registry = {"schema.registry.url": node.registry} if converter.sql_format else {}
         for part in ("key", "value"):
             settings[f"{part}.converter"] = converter.class_name
-            settings |= {f"{part}.converter.{name}": value for name, value in (converter.settings | registry).items()}
+            settings |= {f"{part}.converter.{name}": value for name, value in registry.items()}
         (folder / "worker.properties").write_text(properties(settings))
         super().__init__(folder, port, [*self.program(), "worker.properties"])
 
@@ -75,8 +60,10 @@ class Worker(Process):
             self.create(name, config)
 
     def create(self, name: str, config: dict[str, str]) -> None:
+        """Creates or updates a connector. A worker that is down does so when it starts."""
         self.configs[name] = config
-        self.request("PUT", f"{name}/config", config)
+        if self.process.poll() is None:
+            self.request("PUT", f"{name}/config", config)
 
     def delete(self, name: str) -> None:
         del self.configs[name]
@@ -96,3 +83,9 @@ class Worker(Process):
         status = requests.get(f"{self.url}/connectors/{name}/status", timeout=PATIENCE).json()
         parts = [status.get("connector", {}), *status.get("tasks", [])]
         return next((part["trace"] for part in parts if part.get("state") == "FAILED"), None)
+
+
+class DefaultWorker(Worker):
+    """Commits offsets at the default interval, so a crash can repeat a minute of changes."""
+
+    extra_settings: ClassVar = {}

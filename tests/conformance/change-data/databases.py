@@ -70,8 +70,17 @@ class Database(Process, ABC):
     # Queries that return a row while a session waits for the gate, or for the lock of a table.
     waits_for_gate: ClassVar[str]
     waits_for_table: ClassVar[str]
-    # The statements that swap `orders` and its shadow table.
-    cut_over: ClassVar[list[str]]
+    # The statements that swap the table `{0}` and its shadow table, and that rewrite it with the same rows.
+    cut_over: ClassVar[str]
+    compact: ClassVar[str]
+    # Statements that alter a column; the arguments are the table, the column and its type.
+    change_type: ClassVar[str]
+    set_not_null: ClassVar[str]
+    drop_not_null: ClassVar[str]
+    # The types of a timestamp without a time zone, and of strings that are compared with and without their case.
+    timestamp_type: ClassVar[str]
+    exact_key_type: ClassVar[str]
+    folded_key_type: ClassVar[str]
     # The statements of a two-phase commit; `{}` is the name of the transaction.
     xa_start: ClassVar[list[str]]
     xa_prepare: ClassVar[list[str]]
@@ -93,7 +102,7 @@ class Database(Process, ABC):
         """Reads all rows, with instants in UTC."""
 
     @abstractmethod
-    def catch_up(self, primary: "Database") -> None:
+    def catch_up(self, primary: Database) -> None:
         """Waits until this replica has applied everything that the primary has committed."""
 
     @abstractmethod
@@ -103,7 +112,8 @@ class Database(Process, ABC):
     def source_config(self, bootstrap: str) -> dict[str, str]: ...
 
     @abstractmethod
-    def sink_config(self, database: str) -> dict[str, str]: ...
+    def sink_config(self, database: str, port: int | None = None) -> dict[str, str]:
+        """Returns the connection of a JDBC connector, which may use another port to reach the server."""
 
 
 class MoneyLoader(Loader):
@@ -117,7 +127,14 @@ class Postgres(Database):
     close_gate = "SELECT pg_advisory_lock(1)"
     waits_for_gate = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
     waits_for_table = "SELECT 1 FROM pg_locks WHERE locktype = 'relation' AND NOT granted"
-    cut_over: ClassVar = ["ALTER TABLE orders RENAME TO orders_old; ALTER TABLE orders_new RENAME TO orders"]
+    cut_over = "ALTER TABLE {0} RENAME TO {0}_old; ALTER TABLE {0}_new RENAME TO {0}"
+    compact = "VACUUM FULL {0}"
+    change_type = "ALTER TABLE {} ALTER {} TYPE {}"
+    set_not_null = "ALTER TABLE {} ALTER {} SET NOT NULL"
+    drop_not_null = "ALTER TABLE {} ALTER {} DROP NOT NULL"
+    timestamp_type = "timestamp"
+    exact_key_type = "text"
+    folded_key_type = "citext"
     xa_start: ClassVar = ["BEGIN"]
     xa_prepare: ClassVar = ["PREPARE TRANSACTION '{}'"]
     xa_commit = "COMMIT PREPARED '{}'"
@@ -220,8 +237,8 @@ class Postgres(Database):
             "database.dbname": "shop",
         }
 
-    def sink_config(self, database: str) -> dict[str, str]:
-        return {"connection.url": f"jdbc:postgresql://127.0.0.1:{self.port}/{database}", "connection.user": "postgres"}
+    def sink_config(self, database: str, port: int | None = None) -> dict[str, str]:
+        return {"connection.url": f"jdbc:postgresql://127.0.0.1:{port or self.port}/{database}", "connection.user": "postgres"}
 
 
 class Postgres18(Postgres):
@@ -237,7 +254,14 @@ class MySqlFamily(Database):
     close_gate = "SELECT GET_LOCK('gate', 0)"
     waits_for_gate = "SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'"
     waits_for_table = "SELECT 1 FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock'"
-    cut_over: ClassVar = ["RENAME TABLE orders TO orders_old, orders_new TO orders"]
+    cut_over = "RENAME TABLE {0} TO {0}_old, {0}_new TO {0}"
+    compact = "OPTIMIZE TABLE {0}"
+    change_type = "ALTER TABLE {} MODIFY {} {}"
+    set_not_null = "ALTER TABLE {} MODIFY {} {} NOT NULL"
+    drop_not_null = "ALTER TABLE {} MODIFY {} {} NULL"
+    timestamp_type = "datetime"
+    exact_key_type = "varchar(20) COLLATE utf8mb4_bin"
+    folded_key_type = "varchar(20)"
     xa_start: ClassVar = ["XA START '{}'"]
     xa_prepare: ClassVar = ["XA END '{}'", "XA PREPARE '{}'"]
     xa_commit = "XA COMMIT '{}'"
@@ -312,14 +336,12 @@ class MySqlFamily(Database):
             "connector.class": self.connector_class,
             "database.user": "root",
             "database.server.id": "1",
-            "bigint.unsigned.handling.mode": "precise",
-            "include.schema.changes": "false",
             "schema.history.internal.kafka.topic": "history",
             "schema.history.internal.kafka.bootstrap.servers": bootstrap,
         }
 
-    def sink_config(self, database: str) -> dict[str, str]:
-        return {"connection.url": f"jdbc:mysql://127.0.0.1:{self.port}/{database}", "connection.user": "root"}
+    def sink_config(self, database: str, port: int | None = None) -> dict[str, str]:
+        return {"connection.url": f"jdbc:mysql://127.0.0.1:{port or self.port}/{database}", "connection.user": "root"}
 
 
 class MySql(MySqlFamily):
@@ -337,7 +359,7 @@ class MySql(MySqlFamily):
         return [server, *options, "--mysqlx=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency=ON"]
 
     def tables(self, has_null_arrays: bool) -> list[Table]:
-        return mysql_tables.tables(is_mariadb=False)
+        return mysql_tables.tables(is_mariadb=False, is_precise=False)
 
     def catch_up(self, primary: Database) -> None:
         with primary.session() as source, self.session("mysql") as session:
@@ -355,7 +377,7 @@ class MariaDb(MySqlFamily):
         return [program("mariadbd", "/usr/sbin"), *options, "--binlog-format=ROW", "--log-slave-updates"]
 
     def tables(self, has_null_arrays: bool) -> list[Table]:
-        return mysql_tables.tables(is_mariadb=True)
+        return mysql_tables.tables(is_mariadb=True, is_precise=False)
 
     def catch_up(self, primary: Database) -> None:
         with primary.session() as source, self.session("mysql") as session:

@@ -2,13 +2,16 @@
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import kinds
 import literals
-from databases import Database, MariaDb, Session
-from pipeline import BALLAST, Pipeline
+from databases import Database, MariaDb, Postgres, Session
+from harness import eventually
+from pipeline import BALLAST, GATE, Pipeline
 from servers import PATIENCE
-from tables import Column
+from table_events import TABLE_EVENTS
+from tables import Column, Table
 
 Event = Callable[[Pipeline], None]
 
@@ -22,7 +25,7 @@ def snapshot_with_online_schema_change(pipeline: Pipeline) -> None:
 
     def cut_over() -> None:
         with primary.session() as session:
-            session.execute(copy.format(1), *primary.cut_over)
+            session.execute(copy.format(1), primary.cut_over.format("orders"))
 
     with primary.session() as session, ThreadPoolExecutor() as executor:
         for _ in range(12):
@@ -31,7 +34,9 @@ def snapshot_with_online_schema_change(pipeline: Pipeline) -> None:
         session.execute(*orders.statements("orders_new"), copy.format(0))
         with primary.session() as gate:
             gate.execute(primary.close_gate)
-            pipeline.start_source()
+            table = f"{primary.namespace}.{GATE}"
+            override = "snapshot.select.statement.overrides"
+            pipeline.start_source({override: table, f"{override}.{table}": f"SELECT * FROM {table} WHERE {primary.pass_gate}"})
             pipeline.wait_for(lambda: session.rows(primary.waits_for_gate))
             # The source may make the migration wait for the end of the snapshot.
             migration = executor.submit(cut_over)
@@ -39,6 +44,14 @@ def snapshot_with_online_schema_change(pipeline: Pipeline) -> None:
         migration.result(PATIENCE)
         pipeline.workload.insert_everywhere(session)
     pipeline.wait_for_source()
+    if pipeline.random.random() < 0.5:
+        # The worker has probably not committed an offset yet.
+        pipeline.note("the worker is killed")
+        pipeline.worker.kill()
+        commits(pipeline)
+        pipeline.worker.start()
+    pipeline.start_source()
+    pipeline.start_polling()
     for table in pipeline.tables:
         pipeline.follow(table)
 
@@ -49,6 +62,27 @@ def commits(pipeline: Pipeline) -> None:
         session.execute("BEGIN")
         pipeline.workload.change(session, 5)
         session.execute("COMMIT")
+
+
+def concurrent_transactions(pipeline: Pipeline) -> None:
+    """Transactions end in another order than they took their ids. The first stays open while the targets catch up."""
+    tables = pipeline.random.sample(pipeline.tables, len(pipeline.tables))
+    with ExitStack() as stack:
+        first, *others = sessions = [stack.enter_context(pipeline.primary.session()) for _ in range(3)]
+        # No session waits for a lock: they change different tables, and no scan meets another session's new row.
+        for index, session in enumerate(sessions):
+            session.execute("BEGIN")
+            pipeline.workload.change(session, 3, tables[index :: len(sessions)])
+        for session in sessions:
+            pipeline.workload.insert_everywhere(session)
+        for session in reversed(others):
+            session.execute(pipeline.random.choice(["COMMIT", "COMMIT", "ROLLBACK"]))
+        pipeline.check("concurrent_transactions", [])
+        if pipeline.random.random() < 0.5:
+            pipeline.note("the worker is restarted")
+            pipeline.random.choice([pipeline.worker.kill, pipeline.worker.stop])()
+            pipeline.worker.start()
+        first.execute("COMMIT")
 
 
 def rollback(pipeline: Pipeline) -> None:
@@ -110,7 +144,6 @@ def new_column(pipeline: Pipeline) -> None:
         session.execute(f"ALTER TABLE orders ADD {column.name} {column.type}")
         orders.columns.append(column)
         pipeline.workload.insert(session, orders)
-    pipeline.wait_for_source()
     pipeline.follow(orders)
 
 
@@ -132,11 +165,12 @@ def failover(pipeline: Pipeline) -> None:
     """The primary dies while the source reads a transaction that the replica has."""
     replica = new_replica(pipeline)
     with pipeline.primary.session() as session:
-        cut_inside_transaction(pipeline, session, lambda: pipeline.workload.change(session, 1, deletes=False))
+        cut_inside_transaction(pipeline, session, pipeline.tables)
     replica.catch_up(pipeline.primary)
     pipeline.primary.kill()
     replica.promote()
-    resume_on(pipeline, replica)
+    # A standby of PostgreSQL 15 has no copy of the replication slot.
+    resume_on(pipeline, replica, needs_snapshot=isinstance(replica, Postgres))
 
 
 def failover_that_loses_a_transaction(pipeline: Pipeline) -> None:
@@ -144,10 +178,10 @@ def failover_that_loses_a_transaction(pipeline: Pipeline) -> None:
     replica = new_replica(pipeline)
     replica.promote()
     with pipeline.primary.session() as session:
-        # A snapshot can repair an updated row, but cannot remove a row that only the old primary had.
-        cut_inside_transaction(pipeline, session, lambda: session.execute("UPDATE orders SET quantity = id"))
+        # Polling cannot notice that a row has disappeared.
+        cut_inside_transaction(pipeline, session, [table for table in pipeline.tables if not table.is_polled])
     pipeline.primary.kill()
-    resume_on(pipeline, replica)
+    resume_on(pipeline, replica, needs_snapshot=True)
 
 
 def new_replica(pipeline: Pipeline) -> Database:
@@ -157,28 +191,34 @@ def new_replica(pipeline: Pipeline) -> Database:
     return replica
 
 
-def cut_inside_transaction(pipeline: Pipeline, session: Session, change: Callable[[], None]) -> None:
+def cut_inside_transaction(pipeline: Pipeline, session: Session, tables: list[Table]) -> None:
     pipeline.proxy.cut_after(pipeline.random.randint(50_000, 250_000))
     session.execute("BEGIN")
-    change()
+    pipeline.workload.change(session, 1, tables)
     for _ in range(10):
         session.execute(f"INSERT INTO {BALLAST} VALUES ({next(pipeline.workload.ids)}, REPEAT('x', 30000))")
-    change()
+    pipeline.workload.change(session, 1, tables)
     session.execute(f"DELETE FROM {BALLAST}", "COMMIT")
     pipeline.wait_for(pipeline.proxy.is_cut.is_set)
 
 
-def resume_on(pipeline: Pipeline, replica: Database) -> None:
+def resume_on(pipeline: Pipeline, replica: Database, needs_snapshot: bool) -> None:
+    """If the source cannot resume, it fails by default, and the manual says to allow a snapshot."""
     pipeline.primary = replica
     with replica.session() as session:
-        # The source may need a new snapshot, which has no events for rows that were deleted in the meantime.
         pipeline.workload.insert_everywhere(session)
-        pipeline.workload.change(session, 2, deletes=False)
+        pipeline.workload.change(session, 2)
     pipeline.proxy.switch(replica.port)
+    if needs_snapshot:
+        pipeline.start_source({"snapshot.mode": "when_needed"})
+        eventually(lambda: not pipeline.worker.failure("source"))
+        pipeline.wait_for_source()
+        pipeline.start_source()
 
 
 EVENTS: list[Event] = [
     commits,
+    concurrent_transactions,
     rollback,
     savepoints,
     xa_commit,
@@ -188,4 +228,5 @@ EVENTS: list[Event] = [
     node_crash,
     failover,
     failover_that_loses_a_transaction,
+    *TABLE_EVENTS,
 ]

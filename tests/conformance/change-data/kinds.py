@@ -33,6 +33,11 @@ only_date = exactly(date)
 only_decimal = exactly(Decimal)
 
 
+def whole(value: int | Decimal) -> int:
+    """A BIGINT UNSIGNED, which is read from MySQL as a decimal."""
+    return int(value) if isinstance(value, Decimal) else integer(value)
+
+
 def boolean(value: bool | int) -> bool:
     """MySQL has no boolean type, so 0 and 1 are accepted too."""
     return {0: False, 1: True}[value]

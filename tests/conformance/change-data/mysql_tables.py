@@ -19,13 +19,14 @@ SHAPES = {
 }
 
 
-def numbers() -> list[Column]:
+def numbers(is_precise: bool) -> list[Column]:
     columns = []
     for name, bits in INTEGER_BITS.items():
         columns.append(Column(f"c_{name}", name, kinds.integer, literals.signed(bits)))
-        # BIGINT UNSIGNED is a decimal with `bigint.unsigned.handling.mode=precise`.
-        kind = kinds.decimal if bits == 64 else kinds.integer
-        columns.append(Column(f"c_{name}_unsigned", f"{name} unsigned", kind, literals.unsigned(bits)))
+        kind, unsigned_bits = kinds.integer, bits
+        if bits == 64:
+            kind, unsigned_bits = (kinds.decimal, 64) if is_precise else (kinds.whole, 63)
+        columns.append(Column(f"c_{name}_unsigned", f"{name} unsigned", kind, literals.unsigned(unsigned_bits)))
     return [
         *columns,
         Column("c_boolean", "boolean", kinds.boolean, literals.integers(0, 1)),
@@ -107,10 +108,11 @@ def large_values() -> list[Column]:
     ]
 
 
-def tables(is_mariadb: bool) -> list[Table]:
+def tables(is_mariadb: bool, is_precise: bool = True) -> list[Table]:
+    """Returns the tables. Without `bigint.unsigned.handling.mode=precise`, a value of 2^63 or more is an error."""
     return [
         orders(),
-        Table("numbers", numbers()),
+        Table("numbers", numbers(is_precise)),
         Table("wide_numbers", wide_numbers()),
         Table("times", times(), has_logical_types=True),
         Table("strings", strings(is_mariadb)),

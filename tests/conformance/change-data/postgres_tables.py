@@ -161,6 +161,6 @@ def tables(has_null_arrays: bool) -> list[Table]:
         Table("structures", structures(), has_logical_types=True),
         Table("shapes", shapes(), has_logical_types=True, has_structs=True, can_be_created=False),
         Table("arrays", arrays, has_logical_types=True),
-        Table("large_values", large, external, has_placeholders=True),
+        Table("large_values", large, external),
         Table("large_values_full", large, (*external, "ALTER TABLE {} REPLICA IDENTITY FULL")),
     ]

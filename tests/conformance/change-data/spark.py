@@ -14,6 +14,8 @@ class Spark:
     def __init__(self, folder: Path, classpath: str) -> None:
         self.folder = folder
         options = ["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={folder}"]
+        # Arrow's allocator needs this access.
+        options.append("--sun-misc-unsafe-memory-access=allow")
         options += [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in PACKAGES]
         command = ["java", *options, "-cp", classpath, str(Path(__file__).with_name("SparkReader.java"))]
         environment = {"PATH": os.environ["PATH"], "SPARK_LOCAL_IP": "127.0.0.1", "SPARK_LOCAL_HOSTNAME": "localhost"}

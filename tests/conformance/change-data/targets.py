@@ -1,8 +1,10 @@
 """The targets of a pipeline. Each follows the topics of some tables, and returns its rows as Python values."""
 
+import itertools
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextlib import suppress
 from decimal import Decimal
 
 import connect_json
@@ -10,11 +12,14 @@ import requests
 import sql_json
 from connect import JSON, Converter, Worker
 from databases import Database
+from harness import eventually
 from node import SqlNode
+from pyiceberg.exceptions import NoSuchTableError
 from servers import PATIENCE
 from tables import Table
 
-Topic = Callable[[Table], str]
+# Returns the topics with a table's rows. There are several if the source lists the table's partitions.
+Topics = Callable[[Table], list[str]]
 
 
 class TargetError(Exception):
@@ -33,23 +38,23 @@ class Target(ABC):
 
     @abstractmethod
     def follow(self, table: Table) -> None:
-        """Starts to follow the table's topic. It is called again when the topic has a new column."""
+        """Starts to follow the table's topic. It is called again when the table's columns have changed."""
 
     @abstractmethod
     def rows(self, table: Table) -> list[dict]: ...
 
 
 class JdbcSink(Target):
-    """Tables in a second server, which either have the source's definitions or are created by the sink."""
+    """Confluent's sink. Its tables are in a second server, and either have the source's definitions or are created by the sink."""
 
-    def __init__(self, worker: Worker, server: Database, topic: Topic, creates_tables: bool) -> None:
+    def __init__(self, worker: Worker, server: Database, topics: Topics, database: str, creates_tables: bool) -> None:
         self.worker = worker
         self.server = server
-        self.topic = topic
+        self.topics = topics
         self.creates_tables = creates_tables
-        self.database = "created" if creates_tables else "declared"
-        self.name = f"JDBC sink ({self.database} table)"
-        server.create_database(self.database)
+        self.database = database
+        self.name = f"JDBC sink ({database})"
+        server.create_database(database)
 
     def covers(self, table: Table) -> bool:
         keeps_names = self.worker.converter.keeps_names
@@ -64,22 +69,20 @@ class JdbcSink(Target):
         if not self.creates_tables:
             with self.server.session(self.database) as session:
                 session.execute(*table.statements())
-        config = {
+        config = {"topics": ",".join(self.topics(table)), "insert.mode": "upsert", "delete.enabled": "true"}
+        self.worker.create(connector, config | self.config(table))
+
+    def config(self, table: Table) -> dict[str, str]:
+        unwrap = {"transforms": "row", "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState"}
+        return {
             "connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector",
-            "topics": self.topic(table),
+            **self.server.sink_config(self.database),
+            **({} if table.is_polled else unwrap),
             "table.name.format": table.name,
-            "transforms": "row",
-            "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState",
-            "transforms.row.delete.tombstone.handling.mode": "delete-to-tombstone",
-            "transforms.row.replace.null.with.default": "false",
-            "replace.null.with.default": "false",
-            "insert.mode": "upsert",
             "pk.mode": "record_key",
-            "delete.enabled": "true",
             "auto.create": str(self.creates_tables).lower(),
             "auto.evolve": "true",
         }
-        self.worker.create(connector, config | self.server.sink_config(self.database))
 
     def rows(self, table: Table) -> list[dict]:
         if trace := self.worker.failure(f"{self.database}-{table.name}"):
@@ -87,36 +90,64 @@ class JdbcSink(Target):
         return self.server.read(self.database, table)
 
 
+class DebeziumSink(JdbcSink):
+    """Debezium's sink, which reads whole events. It shares its conversions with Confluent's, so it gets only some tables."""
+
+    def __init__(self, worker: Worker, server: Database, topics: Topics, names: set[str]) -> None:
+        super().__init__(worker, server, topics, "debezium", creates_tables=True)
+        self.names = names
+
+    def covers(self, table: Table) -> bool:
+        return table.name in self.names and super().covers(table)
+
+    def config(self, table: Table) -> dict[str, str]:
+        connection = self.server.sink_config(self.database)
+        return {
+            "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector",
+            "connection.url": connection["connection.url"],
+            "connection.username": connection["connection.user"],
+            "collection.name.format": table.name,
+            "primary.key.mode": "record_key",
+            "schema.evolution": "basic",
+        }
+
+
 class SqlTable(Target):
     """Tables of the node's SQL server, read by pull queries."""
 
     name = "SQL"
 
-    def __init__(self, node: SqlNode, topic: Topic, converter: Converter) -> None:
+    def __init__(self, node: SqlNode, topics: Topics, converter: Converter) -> None:
         self.node = node
-        self.topic = topic
+        self.topics = topics
+        self.numbers = itertools.count(1)
         self.format = converter.sql_format
         self.names: dict[str, str] = {}
         self.connect_schemas: dict[str, dict] = {}
 
     def covers(self, table: Table) -> bool:
-        # A row is the latest record of its key, as in ksqlDB, so SQL needs REPLICA IDENTITY FULL for large values.
-        return not table.has_placeholders
+        return not table.is_polled and len(self.topics(table)) == 1
 
     def follow(self, table: Table) -> None:
-        name = self.names[table.name] = f"{table.name}_{len(table.columns)}"
-        topic = self.topic(table)
+        if table.name in self.names:
+            self.execute(f"DROP TABLE {self.names[table.name]};")
+        name = self.names[table.name] = f"{table.name}_{next(self.numbers)}"
+        (topic,) = self.topics(table)
         if self.format:
             definition = f"WITH (KAFKA_TOPIC='{topic}', FORMAT='{self.format}')"
         else:
-            # Columns are only added, so the widest schema is the latest one, whichever partition has it.
-            values = (json.loads(record.value()) for record in self.node.records(topic) if record.value())
-            schema = max(map(connect_json.row_schema, values), key=lambda schema: len(schema["fields"]))
-            self.connect_schemas[table.name] = schema
+            schema = self.connect_schemas[table.name] = eventually(lambda: self.current_schema(topic, table))
             columns = f"id STRING PRIMARY KEY, payload STRUCT<after {connect_json.sql_type(schema)}>"
             definition = f"({columns}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON')"
-        statement = {"ksql": f"CREATE SOURCE TABLE {name} {definition};"}
-        response = requests.post(f"{self.node.sql}/ksql", json=statement, timeout=PATIENCE)
+        self.execute(f"CREATE SOURCE TABLE {name} {definition};")
+
+    def current_schema(self, topic: str, table: Table) -> dict:
+        names = {"id", *(column.name for column in table.columns)}
+        schemas = (connect_json.row_schema(json.loads(record.value())) for record in self.node.records(topic) if record.value())
+        return next(schema for schema in schemas if {field["field"] for field in schema["fields"]} == names)
+
+    def execute(self, statement: str) -> None:
+        response = requests.post(f"{self.node.sql}/ksql", json={"ksql": statement}, timeout=PATIENCE)
         if not response.ok:
             raise TargetError(response.text)
 
@@ -140,15 +171,12 @@ class IcebergTable(Target):
     JSON without a registry has no columns in Iceberg. Its table has the latest value of each key, which is decoded here.
     """
 
-    def __init__(self, engine: str, read: Callable[[str], list[dict]], topic: Topic, converter: Converter) -> None:
+    def __init__(self, engine: str, read: Callable[[str], list[dict]], topics: Topics, converter: Converter) -> None:
         self.name = f"Iceberg ({engine})"
         self.read = read
-        self.topic = topic
+        self.topics = topics
         self.is_raw = converter is JSON
         self.keeps_names = converter.keeps_names
-
-    def covers(self, table: Table) -> bool:
-        return not (self.is_raw and table.has_placeholders)
 
     def has_iceberg_types(self, table: Table) -> bool:
         return not self.is_raw and (self.keeps_names or not table.has_logical_types)
@@ -157,12 +185,20 @@ class IcebergTable(Target):
         """The topic's settings have already enabled the table."""
 
     def rows(self, table: Table) -> list[dict]:
-        rows = self.read(self.topic(table))
+        rows = []
+        for topic in self.topics(table):
+            # A topic has no table before its first record.
+            with suppress(NoSuchTableError):
+                rows += self.read(topic)
         for row in rows:
             del row["kafka"]
             if error := row.pop("kafka_error", None):
                 raise TargetError(f"bad record: {error['reason']}")
         if not self.is_raw:
             return rows
-        envelopes = [json.loads(row["value"]) for row in rows]
-        return [connect_json.decode(one["payload"]["after"], connect_json.row_schema(one)) for one in envelopes]
+        values = [json.loads(row["value"]) for row in rows]
+        if table.is_polled:
+            return [connect_json.decode(value["payload"], value["schema"]) for value in values]
+        # A delete event is the latest value of its key until the tombstone arrives.
+        events = (event for event in values if event["payload"]["after"])
+        return [connect_json.decode(event["payload"]["after"], connect_json.row_schema(event)) for event in events]

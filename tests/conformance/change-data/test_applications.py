@@ -1,8 +1,7 @@
 """Schemas in the style of WordPress, Django and Rails reach both JDBC sinks and Iceberg through Avro, with their migrations.
 
 The connectors have the settings of Debezium's tutorial. In a file of `applications`, the first paragraph runs before the snapshot, and
-the targets are compared with the source after every paragraph. A comment `-- sinks: STATEMENT` is a migration that users must repeat
-in the sinks' databases, also with the original sinks. `-- except in Iceberg TABLE.COLUMN: REASON` excludes a column there.
+the targets are compared with the source after every paragraph. Nobody repeats the migrations in the sinks' databases.
 """
 
 import json
@@ -14,12 +13,11 @@ from pathlib import Path
 
 import kinds
 import pytest
-import requests
-from connect import AVRO, Converter, Worker
+from connect import AVRO, DefaultWorker, Worker
 from databases import Database, MySql, Postgres, Postgres18
 from harness import eventually
 from readers import catalog
-from servers import PATIENCE, Node
+from servers import Node
 
 SCRIPTS = sorted((Path(__file__).parent / "applications").glob("*.sql"))
 SINKS = {
@@ -27,7 +25,6 @@ SINKS = {
         "connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector",
         "transforms": "route,unwrap",
         "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState",
-        "transforms.unwrap.drop.tombstones": "false",
         "pk.mode": "record_key",
         "auto.create": "true",
         "auto.evolve": "true",
@@ -47,6 +44,7 @@ COMMON_SINK_SETTINGS = {
     "transforms.route.regex": r"([^.]+)\.([^.]+)\.([^.]+)",
     "transforms.route.replacement": "$3",
 }
+ZERO_DATE = "0000-00-00 00:00:00"
 TUTORIAL_SOURCE_SETTINGS = {"database.hostname": "127.0.0.1", "topic.prefix": "dbserver1"}
 
 
@@ -58,9 +56,7 @@ def test_applications(script, start):
         source.synchronize_with(start(Postgres18, source))
     source.create_database("shop")
     node = start(Node, None, "store", {})
-    if "-- compatibility: NONE" in text:
-        eventually(lambda: requests.put(f"{node.registry}/config", json={"compatibility": "NONE"}, timeout=PATIENCE).ok)
-    worker = start(Worker, node, Converter(AVRO.class_name, {}, AVRO.sql_format))
+    worker = start(DefaultWorker, node, AVRO)
     copy = start(Postgres)
     topics = {table: f"dbserver1.{source.namespace}.{table}" for table in re.findall(r"CREATE TABLE `?(\w+)[^;]*PRIMARY KEY", text)}
     for topic in topics.values():
@@ -72,19 +68,15 @@ def test_applications(script, start):
     done = ""
     with source.session() as session:
         for paragraph in text.split("\n\n"):
-            for name in SINKS:
-                with copy.session(name) as target:
-                    target.execute(*re.findall(r"-- sinks: (.*)", paragraph))
             session.execute(*re.sub(r"(?m)^--.*", "", paragraph).strip().removesuffix(";").split(";\n"))
             if not done:
                 config = source.source_config(node.bootstrap) | TUTORIAL_SOURCE_SETTINGS | {"database.port": str(source.port)}
-                worker.create("source", {name: value for name, value in config.items() if name != "bigint.unsigned.handling.mode"})
+                worker.create("source", config)
             done += paragraph
             for table in (table for table in topics if re.search(rf"CREATE TABLE `?{table}\b", done)):
-                expected = read(source, "shop", table)
+                expected = read_source(source, table)
                 for name in SINKS:
                     wait_until_equal(worker, expected, partial(read, copy, name, table))
-                expected = without(expected, re.findall(rf"-- except in Iceberg {table}\.(\w+):", done))
                 wait_until_equal(worker, expected, partial(read_iceberg, node, topics[table]))
     source.stop()
 
@@ -94,13 +86,18 @@ def read(database: Database, name: str, table: str) -> list[dict]:
         return [{column.lower(): value for column, value in row.items()} for row in session.rows(f"SELECT * FROM {table}")]
 
 
+def read_source(database: Database, table: str) -> list[dict]:
+    """Applies the documented conversion of MySQL's zero date: null, or the epoch if the column is required."""
+    query = f"SELECT LOWER(column_name) FROM information_schema.columns WHERE table_name = '{table}' AND is_nullable = 'NO'"
+    with database.session() as session:
+        zero = dict.fromkeys(session.values(query), kinds.EPOCH)
+    rows = read(database, "shop", table)
+    return [{name: zero.get(name) if value == ZERO_DATE else value for name, value in row.items()} for row in rows]
+
+
 def read_iceberg(node: Node, topic: str) -> list[dict]:
     rows = catalog(node.catalog).load_table(("topics", topic)).scan().to_arrow().to_pylist()
     return [{column.lower(): value for column, value in row.items()} for row in rows]
-
-
-def without(rows: list[dict], columns: list[str]) -> list[dict]:
-    return [{name: value for name, value in row.items() if name not in columns} for row in rows]
 
 
 def wait_until_equal(worker: Worker, expected: list[dict], read_target: Callable[[], list[dict]]) -> None:
@@ -119,14 +116,12 @@ def wait_until_equal(worker: Worker, expected: list[dict], read_target: Callable
 
 
 def normalize(value: object) -> object:
-    """Removes the differences between the types of drivers, and applies the documented conversion of zero dates."""
+    """Removes the differences between the types of drivers."""
     match value:
         case bool():
             return int(value)
         case datetime():
-            return None if kinds.in_utc(value) == kinds.EPOCH else kinds.in_utc(value)
-        case "0000-00-00 00:00:00":
-            return None
+            return kinds.in_utc(value)
         case time() | timedelta():
             return kinds.duration("microseconds")(value) // timedelta(microseconds=1)
         case str() if re.match(r'\{("|\})|\[\]', value):

@@ -1,5 +1,7 @@
 """Changes of a database reach a JDBC sink, a SQL table and an Iceberg table unchanged, through each converter.
 
+The connectors have default settings, apart from the connection, the converter, the write mode, the key and deletes.
+
 To run it without xtask, install ../iceberg/requirements.txt, set OTTLA_SPARK_CLASSPATH to the jars of pom.xml, and run
 `python -m pytest` in this directory.
 """
@@ -25,14 +27,15 @@ def test_targets_equal_the_source(database, converter, request, seed, seconds, s
     by_name = {event.__name__: event for event in EVENTS}
     names = request.config.option.events
     events = [by_name[name] for name in names.split(",")] if names else EVENTS
-    pipeline = Pipeline(start, DATABASES[database], CONVERTERS[converter], random)
-    print(f"topics have {pipeline.partitions} partitions")
+    pipeline = Pipeline(start, DATABASES[database], CONVERTERS[converter], random, request.config.option.settle)
+    print(f"topics have {pipeline.partition_count} partitions; partitioned table: {pipeline.partitions.relations()}")
 
     def run(event, more_targets):
         begun = time.monotonic()
+        print(event.__name__, flush=True)
         event(pipeline)
         pipeline.check(event.__name__, more_targets)
-        print(f"{event.__name__}: {time.monotonic() - begun:.1f} s", flush=True)
+        pipeline.note(f"{time.monotonic() - begun:.1f} s")
 
     try:
         run(snapshot_with_online_schema_change, [])
@@ -44,7 +47,7 @@ def test_targets_equal_the_source(database, converter, request, seed, seconds, s
             if pipeline.differences.seen or time.monotonic() > deadline:
                 break
     finally:
-        pipeline.proxy.close()
+        pipeline.close()
         print(f"compared {pipeline.compared_values} values", *pipeline.differences.lines(), sep="\n")
     if pipeline.differences.seen:
         pytest.fail("the targets differ from the source; see the lines that start with DIFF", pytrace=False)

@@ -61,7 +61,11 @@ class MySqlCase(Case):
             session.execute("DROP DATABASE shop", f"DROP USER IF EXISTS {USER}")
 
     def reader_config(self, side: int) -> dict[str, str]:
-        return {"database.server.id": str(side + 1), "schema.history.internal.kafka.topic": f"history.{self.name}"}
+        return {
+            "database.server.id": str(side + 1),
+            "schema.history.internal.kafka.topic": f"history.{self.name}",
+            "include.schema.changes": "false",
+        }
 
     def add_column(self, table: SourceTable, column: Column) -> list[str]:
         return [f"ALTER TABLE {table.name} ADD COLUMN {self.definition(column)}{self.position()}"]

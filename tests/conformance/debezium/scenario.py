@@ -96,7 +96,7 @@ class Scenario:
     def change(self) -> None:
         for table in self.case.tables:
             if table is not self.locked:
-                self.workload.change_table(self.session, table, deletes=True)
+                self.workload.change_table(self.session, table)
 
     def transaction(self) -> None:
         self.session.execute("BEGIN")
@@ -112,7 +112,7 @@ class Scenario:
         else:
             self.long_session.execute("BEGIN")
             self.locked = self.random.choice(self.case.tables)
-            self.workload.change_table(self.long_session, self.locked, deletes=True)
+            self.workload.change_table(self.long_session, self.locked)
 
     def end_long_transaction(self) -> None:
         if self.locked:

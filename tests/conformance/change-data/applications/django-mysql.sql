@@ -1,5 +1,3 @@
--- compatibility: NONE
--- Django drops the default of each column that it adds, so a registry with BACKWARD compatibility rejects the new schema.
 CREATE TABLE `auth_user` (
   `id` integer AUTO_INCREMENT NOT NULL PRIMARY KEY, `last_login` datetime(6) NOT NULL, `is_superuser` bool NOT NULL,
   `username` varchar(30) NOT NULL UNIQUE
@@ -13,13 +11,11 @@ INSERT INTO auth_user (last_login, is_superuser, username) VALUES (NOW(6), 1, 'a
 INSERT INTO shop_order VALUES (REPEAT('a', 32), 19.99, '{"gift": true}', '2026-12-24', 2, 'Tea', 1);
 
 -- AlterField
--- sinks: ALTER TABLE auth_user ALTER last_login DROP NOT NULL
 ALTER TABLE `auth_user` MODIFY `username` varchar(150) NOT NULL;
 ALTER TABLE `auth_user` MODIFY `last_login` datetime(6) NULL;
 INSERT INTO auth_user (is_superuser, username) VALUES (0, REPEAT('u', 100));
 
 -- AddField and a data migration
--- sinks: ALTER TABLE shop_order ADD is_paid boolean, ADD note text
 ALTER TABLE `shop_order` ADD COLUMN `is_paid` bool DEFAULT b'1' NOT NULL;
 ALTER TABLE `shop_order` ALTER COLUMN `is_paid` DROP DEFAULT;
 ALTER TABLE `shop_order` ADD COLUMN `note` longtext DEFAULT ('') NOT NULL;
@@ -28,12 +24,10 @@ UPDATE shop_order SET note = 'migrated';
 INSERT INTO shop_order VALUES (REPEAT('b', 32), 0.10, '[]', NULL, 0, 'Café', 2, 0, '');
 
 -- RemoveField and RenameField
--- sinks: ALTER TABLE shop_order RENAME title TO name
 ALTER TABLE `shop_order` DROP CHECK `shop_order_chk_1`;
 ALTER TABLE `shop_order` DROP COLUMN `quantity`;
 ALTER TABLE `shop_order` RENAME COLUMN `title` TO `name`;
 INSERT INTO shop_order VALUES (REPEAT('c', 32), 5, '{}', NULL, 'Cake', 1, 1, '');
--- except in Iceberg shop_order.name: events do not carry a renamed column's old values
 
 -- A cascade that Django runs itself
 BEGIN;

@@ -7,7 +7,6 @@ INSERT INTO schema_migrations VALUES ('20260101000000');
 INSERT INTO users (email, avatar, height, created_at) VALUES ('a@example.org', x'00ff', 1.5, NOW(6)), ('b@example.org', NULL, NULL, NOW(6));
 
 -- add_column with a default, and update_all
--- except in Iceberg users.admin: rows that receive the default have no events
 ALTER TABLE `users` ADD `admin` tinyint(1) DEFAULT FALSE NOT NULL AFTER `email`;
 UPDATE users SET admin = TRUE WHERE id = 1;
 INSERT INTO schema_migrations VALUES ('20260201000000');

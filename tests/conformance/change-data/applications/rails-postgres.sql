@@ -16,7 +16,6 @@ INSERT INTO posts (user_id, body, tags, price, updated_at) VALUES (1, 'First', '
 INSERT INTO posts_users VALUES (1, 2);
 
 -- add_column with a default, and update_all in the same transaction
--- except in Iceberg users.admin: rows that receive the default have no events
 BEGIN;
 ALTER TABLE users ADD admin boolean DEFAULT FALSE NOT NULL;
 UPDATE users SET admin = TRUE WHERE id = 1;
