@@ -79,6 +79,7 @@ class Certificates:
         (self.folder / f"{name}.index").touch()
         (self.folder / f"{name}.cnf").write_text(AUTHORITY.format(folder=self.folder, name=name))
         subject = ["-subj", f"/O=Ottla/CN={name}", "-addext", "basicConstraints=critical,CA:true"]
+        subject += ["-addext", "keyUsage=critical,keyCertSign"]
         run("openssl", "req", "-x509", "-new", "-key", self.path(f"{name}.key"), "-days", "30", *subject, "-out", self.path(f"{name}.crt"))
 
     def _issue(self, name, subject, extension=None, days=(-1, 30), authority="root"):
