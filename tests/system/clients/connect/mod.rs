@@ -3,6 +3,7 @@
 mod buffering;
 mod exactly_once;
 mod in_process;
+mod migrations;
 mod outages;
 mod plugins;
 mod responses;
