@@ -3,13 +3,22 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.classfile.ClassFile;
+import java.lang.classfile.ClassHierarchyResolver;
+import java.lang.classfile.ClassTransform;
+import java.lang.classfile.CodeTransform;
+import java.lang.classfile.instruction.InvokeInstruction;
+import java.lang.constant.ClassDesc;
+import java.lang.invoke.MethodHandles;
 import java.nio.charset.StandardCharsets;
-import java.security.Permission;
-import java.security.Policy;
-import java.security.ProtectionDomain;
 import java.util.Map;
+import net.sourceforge.argparse4j.internal.UnrecognizedArgumentException;
+import org.apache.kafka.common.utils.internals.Exit;
+import org.apache.kafka.tools.ToolsUtils;
 
 /**
  * Runs Apache Kafka's tools one after another in one JVM, and a broker beside them, for capture.py. A line of standard
@@ -17,8 +26,8 @@ import java.util.Map;
  * "code": …}. The class kafka.Kafka is answered at once and goes on.
  */
 public final class Tools {
-    /** Ends a tool that calls System.exit(). What it prints after that does not count. */
-    private static final class Ended extends SecurityException {
+    /** Ends a tool that exits. What it prints after that does not count. */
+    private static final class Ended extends RuntimeException {
         Ended() {
             super("ended");
         }
@@ -74,28 +83,38 @@ public final class Tools {
         }
     }
 
+    /** Loads a class of the neighbor's package, with System.exit() replaced by Kafka's Exit, which can be intercepted. */
+    private static void redirectExits(Class<?> neighbor, String name) throws IOException, IllegalAccessException {
+        CodeTransform redirect = (code, element) -> {
+            if (element instanceof InvokeInstruction call
+                    && call.owner().name().equalsString("java/lang/System") && call.name().equalsString("exit")) {
+                code.invokestatic(ClassDesc.of(Exit.class.getName()), "exit", call.typeSymbol());
+            } else {
+                code.with(element);
+            }
+        };
+        try (InputStream original = neighbor.getResourceAsStream(name + ".class")) {
+            // The default resolver would load the original class.
+            ClassHierarchyResolver resolver = ClassHierarchyResolver.ofResourceParsing(neighbor.getClassLoader());
+            ClassFile format = ClassFile.of(ClassFile.ClassHierarchyResolverOption.of(resolver));
+            byte[] changed = format.transformClass(
+                format.parse(original.readAllBytes()), ClassTransform.transformingMethodBodies(redirect));
+            MethodHandles.privateLookupIn(neighbor, MethodHandles.lookup()).defineClass(changed);
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         PrintStream answers = System.out;
         BufferedReader runs = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         System.setOut(new PrintStream(OUT, true, StandardCharsets.UTF_8));
         System.setErr(new PrintStream(ERR, true, StandardCharsets.UTF_8));
-        // The metrics of Kafka's clients ask the policy beside the security manager.
-        Policy.setPolicy(new Policy() {
-            @Override
-            public boolean implies(ProtectionDomain domain, Permission permission) {
-                return true;
-            }
-        });
-        System.setSecurityManager(new SecurityManager() {
-            @Override
-            public void checkExit(int code) {
-                end(code);
-                throw new Ended();
-            }
-
-            @Override
-            public void checkPermission(Permission permission) {
-            }
+        redirectExits(UnrecognizedArgumentException.class, "ArgumentParserImpl");
+        redirectExits(ToolsUtils.class, "VerifiableConsumer");
+        redirectExits(ToolsUtils.class, "VerifiableProducer");
+        redirectExits(ToolsUtils.class, "VerifiableShareConsumer");
+        Exit.setExitProcedure((code, _) -> {
+            end(code);
+            throw new Ended();
         });
         ObjectMapper mapper = new ObjectMapper();
         for (String line = runs.readLine(); line != null; line = runs.readLine()) {

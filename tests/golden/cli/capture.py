@@ -7,7 +7,7 @@ standard error, `=` the exit code. A `>` line writes a file: its name, then its 
 input of the next one. In both \\n ends a line. An `@` line is a setting of the broker, `@ protocol=…` that of its
 listener. BROKER stands for the address of a fresh broker, CONTROLLER for that of its controller, LOGS for where its
 logs lie, DIR for a fresh folder with the certificates of crates/tls/fixtures, HMAC for that of the delegation token that
-was printed last. All tools and the broker run in one JVM (Tools.java), which has to be of Java 17.
+was printed last. All tools and the broker run in one JVM (Tools.java).
 crates/cli/tests/golden runs the same lines with ottla and compares.
 """
 
@@ -93,7 +93,7 @@ class Kafka:
         listed = [str(jar) for jar in sorted(jars.glob("*.jar")) if "slf4j-simple" not in jar.name]
         java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512M",
                 f"-Dlog4j2.configurationFile={folder}/log4j2.yaml", "-cp", ":".join(listed)]
-        self.tools = subprocess.Popen(java + ["-Djava.security.manager=allow", str(HERE / "Tools.java")],
+        self.tools = subprocess.Popen(java + [str(HERE / "Tools.java")],
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
                                       text=True, cwd=folder)
         self.is_started = False
