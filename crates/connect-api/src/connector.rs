@@ -198,6 +198,17 @@ pub trait SourceTask: Send {
         Vec::new()
     }
 
+    /// Returns the delete for a record that the worker has read from the topic of a
+    /// [`Removal`](crate::removal::Removal) whose event has no value. `None` means that the record
+    /// is itself a delete, or belongs to another table.
+    fn derived_delete(
+        &self,
+        _request: &ConnectRecord,
+        _stored: &ConnectRecord,
+    ) -> Option<ConnectRecord> {
+        None
+    }
+
     /// Returns the transaction boundaries within the records from the last [`poll`](Self::poll), in
     /// order. Called only with `transaction.boundary=connector`.
     fn transaction_ends(&mut self) -> Vec<TransactionEnd> {
@@ -301,6 +312,13 @@ pub trait SinkTask: Send {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         let _ = positions;
         self.put(records)
+    }
+
+    /// Returns whether the task needs an interrupted batch to have the same records of each
+    /// partition after a crash or rebalance, so that its system can recognize a repeated write. The
+    /// worker then commits offsets before and after every batch. The task must not buffer records.
+    fn needs_stable_batches(&self) -> bool {
+        false
     }
 
     /// Returns the index and error of each record in the last [`put`](Self::put) that was rejected

@@ -4,7 +4,8 @@
 //! topic's final name and format, so the source returns a request among its records. The worker
 //! reads the topic, and writes the records that an ordinary delete of each row would have produced.
 
-use crate::record::ConnectRecord;
+use crate::data::{SchemaAndValue, Value};
+use crate::record::{ConnectRecord, Header};
 
 /// The rows that a [`Removal`] applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,14 +25,29 @@ pub struct Removal {
     /// The rows to delete.
     pub scope: Scope,
     /// A delete event of the table in Debezium's format. The worker fills in the fields of its key
-    /// and of its `before` struct for each row.
+    /// and of its `before` struct for each row. If that struct has no fields, the worker takes them
+    /// from the topic. If the value is null, the task
+    /// [builds the deletes](crate::SourceTask::derived_delete).
     pub event: ConnectRecord,
     /// Whether a tombstone follows each delete event.
     pub has_tombstones: bool,
+    /// The source's other tables, which the transforms may route to the same topic.
+    pub others: Vec<OtherTable>,
+}
+
+/// A table whose rows a [`Removal`] must leave alone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherTable {
+    /// The schema or, if the database has no schemas, the database.
+    pub schema: String,
+    /// The table's name.
+    pub name: String,
+    /// The table's topic before any transform.
+    pub topic: String,
 }
 
 /// The kinds of request. A record carries the index of its kind in place of an offset, which an
-/// ordinary source record lacks and which no data can set.
+/// ordinary source record lacks and which no data can set. Its headers list the other tables.
 const KINDS: [(Scope, bool); 6] = [
     (Scope::All, false),
     (Scope::All, true),
@@ -46,14 +62,32 @@ impl Removal {
     pub fn from_record(record: &ConnectRecord) -> Option<Removal> {
         let index = usize::try_from(record.offset?.abs_diff(i64::MIN)).ok()?;
         let (scope, has_tombstones) = *KINDS.get(index)?;
-        let event = ConnectRecord { offset: None, ..record.clone() };
-        Some(Removal { scope, event, has_tombstones })
+        let mut event = ConnectRecord { offset: None, ..record.clone() };
+        let others = event.headers.drain(..).filter_map(OtherTable::from_header).collect();
+        Some(Removal { scope, event, has_tombstones, others })
     }
 
     /// Returns the record that a source task returns in order to make the request.
     pub fn into_record(self) -> ConnectRecord {
         let index = KINDS.iter().position(|kind| *kind == (self.scope, self.has_tombstones));
         let index = index.expect("every kind is listed");
-        ConnectRecord { offset: Some(i64::MIN + index as i64), ..self.event }
+        let headers = self.others.into_iter().map(OtherTable::into_header).collect();
+        ConnectRecord { offset: Some(i64::MIN + index as i64), headers, ..self.event }
+    }
+}
+
+impl OtherTable {
+    fn from_header(header: Header) -> Option<OtherTable> {
+        let Value::Array(names) = header.value.value else { return None };
+        let [Value::String(schema), Value::String(name)] = <[Value; 2]>::try_from(names).ok()?
+        else {
+            return None;
+        };
+        Some(OtherTable { schema, name, topic: header.key })
+    }
+
+    fn into_header(self) -> Header {
+        let value = Value::Array(vec![Value::String(self.schema), Value::String(self.name)]);
+        Header { key: self.topic, value: SchemaAndValue { schema: None, value } }
     }
 }

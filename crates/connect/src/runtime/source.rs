@@ -1,5 +1,11 @@
 //! The source task loop: polls, transforms, converts and sends records, and commits their offsets.
 
+mod delete_events;
+mod live_rows;
+mod ownership;
+mod removals;
+mod topic_reader;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,11 +13,13 @@ use futures_util::FutureExt as _;
 use ottla_client::producer::Delivery;
 use ottla_client::{Error, Producer, ProducerRecord};
 use ottla_connect_api::json::Json;
+use ottla_connect_api::removal::Removal;
 use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask, TransactionEnd};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use self::removals::Removals;
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
 use super::reporter::Reporter;
 use super::stages::Stages;
@@ -41,6 +49,7 @@ struct SourceRunner {
     producer: Producer,
     offsets: ConnectorOffsets,
     commits: Commits,
+    removals: Removals,
     /// The topic of the record being sent. The buffer is reused to avoid an allocation per record.
     sending_to: String,
 }
@@ -126,25 +135,27 @@ impl SourceRunner {
         let config = &spec.config;
         let policy = ErrorPolicy::new(config);
         let client_id = format!("connector-producer-{id}");
-        let (producer, commits) = match &worker.cluster {
+        let (producer, client, commits) = match &worker.cluster {
             Some(cluster) if cluster.exactly_once == ExactlyOnce::Enabled => {
                 let name = format!("{}-{id}", cluster.group_id);
                 let settings =
                     client_settings::transactional(worker, &client_id, &name, Some(config))?;
+                let client = settings.client.clone();
                 let producer = fenced_producer(context, id, spec, settings, stop).await?;
                 let Some(producer) = producer else { return Ok(None) };
                 let boundary = Boundary::new(config, worker.offset_flush_interval);
                 let notify_timeout = worker.offset_flush_timeout;
                 let transactions =
                     Transactions::new(id.clone(), producer.clone(), boundary, notify_timeout);
-                (producer, Commits::Transactions(transactions))
+                (producer, client, Commits::Transactions(transactions))
             }
             _ => {
                 let settings = client_settings::producer(worker, &client_id, Some(config))?;
+                let client = settings.client.clone();
                 let producer = Producer::new(settings)
                     .map_err(|error| ConnectError::config(error.to_string()))?;
                 let acknowledged = SubmittedRecords::new(id.clone(), policy.tolerates_all);
-                (producer, Commits::Acknowledged(acknowledged))
+                (producer, client, Commits::Acknowledged(acknowledged))
             }
         };
         let is_exactly_once = matches!(commits, Commits::Transactions(_));
@@ -176,6 +187,7 @@ impl SourceRunner {
             topics: TopicCreation::new(worker, config)?,
             producer,
             commits,
+            removals: Removals::new(client),
             offsets,
             context: Arc::clone(context),
             id: id.clone(),
@@ -305,6 +317,11 @@ impl SourceRunner {
         for (sent, record) in records.into_iter().enumerate() {
             while let Some(end) = ends.next_if(|end| end.records <= sent) {
                 self.end_transaction(end, task).await?;
+            }
+            if let Some(removal) = Removal::from_record(&record.record) {
+                Box::pin(self.remove(removal, task)).await?;
+                self.track_offset(None, record.partition, record.offset);
+                continue;
             }
             let original = self.policy.copy_for_log(&record).map(|record| {
                 let (partition, offset) = task.written_out(record.partition, record.offset);

@@ -249,6 +249,13 @@ impl StatusStore {
             .unwrap_or_default()
     }
 
+    /// Returns the connectors that are known to use a topic.
+    pub fn connectors_of(&self, topic: &str) -> Vec<String> {
+        let known = self.cache.lock();
+        let users = known.topics.iter().filter(|(_, topics)| topics.contains(topic));
+        users.map(|(connector, _)| connector.clone()).collect()
+    }
+
     /// True if a connector is known to use a topic.
     pub fn has_topic(&self, id: &TaskId, topic: &str) -> bool {
         let known = self.cache.lock();

@@ -1,0 +1,168 @@
+//! Collects the rows that a topic still has, in bounded memory. Performs no I/O.
+//!
+//! If the rows do not fit, the collection keeps only the keys with the lowest hashes, and the topic
+//! is read again for the others.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use ottla_connect_api::data::Value;
+
+/// Estimated memory for a key or a row, in addition to the serialized key.
+const ENTRY_BYTES: usize = 256;
+
+/// A key as the topic stores it. One row can have several, if the key's schema or the number of
+/// partitions has changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredKey {
+    pub bytes: Bytes,
+    pub partition: i32,
+}
+
+enum Entry<T> {
+    Live(Vec<(StoredKey, T)>),
+    /// The source has emitted the row again, so no version of it may be deleted.
+    Refreshed,
+}
+
+/// The rows whose keys have a [`key_hash`] in a range. `T` describes how to delete a row.
+pub struct LiveRows<T> {
+    hashes: RangeInclusive<u64>,
+    entries: BTreeMap<u64, Entry<T>>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl<T> LiveRows<T> {
+    /// Creates a collection for the hashes from `first_hash` on.
+    pub fn new(first_hash: u64, bytes_max: usize) -> Self {
+        Self { hashes: first_hash..=u64::MAX, entries: BTreeMap::new(), bytes: 0, bytes_max }
+    }
+
+    /// Applies the next record of a key. `row` is `None` if the key has no row to delete.
+    pub fn set(&mut self, hash: u64, key: &StoredKey, row: Option<T>) {
+        self.change(hash, |entry| {
+            let Entry::Live(rows) = entry else { return };
+            rows.retain(|(known, _)| known != key);
+            if let Some(row) = row {
+                // A consumed key shares its memory with a whole fetch response.
+                let bytes = Bytes::copy_from_slice(&key.bytes);
+                rows.reserve_exact(1);
+                rows.push((StoredKey { bytes, partition: key.partition }, row));
+            }
+        });
+    }
+
+    /// Excludes a key, whatever records of it came before or will follow.
+    pub fn refresh(&mut self, hash: u64) {
+        self.change(hash, |entry| *entry = Entry::Refreshed);
+    }
+
+    /// Returns the first hash that did not fit.
+    pub fn next_hash(&self) -> Option<u64> {
+        self.hashes.end().checked_add(1)
+    }
+
+    /// Returns the rows with the hashes of their keys.
+    pub fn into_rows(self) -> Vec<(u64, StoredKey, T)> {
+        let mut all = Vec::new();
+        for (hash, entry) in self.entries {
+            if let Entry::Live(rows) = entry {
+                all.extend(rows.into_iter().map(|(key, row)| (hash, key, row)));
+            }
+        }
+        all
+    }
+
+    fn change(&mut self, hash: u64, change: impl FnOnce(&mut Entry<T>)) {
+        if !self.hashes.contains(&hash) {
+            return;
+        }
+        let mut entry = self.entries.remove(&hash).unwrap_or(Entry::Live(Vec::new()));
+        self.bytes -= entry.bytes();
+        change(&mut entry);
+        if entry.bytes() > 0 {
+            self.bytes += entry.bytes();
+            self.entries.insert(hash, entry);
+        }
+        while self.bytes > self.bytes_max && self.entries.len() > 1 {
+            let (last, entry) = self.entries.pop_last().expect("there are entries");
+            self.bytes -= entry.bytes();
+            self.hashes = *self.hashes.start()..=last - 1;
+        }
+    }
+}
+
+impl<T> Entry<T> {
+    fn bytes(&self) -> usize {
+        match self {
+            Entry::Live(rows) => rows.iter().map(|(key, _)| ENTRY_BYTES + key.bytes.len()).sum(),
+            Entry::Refreshed => ENTRY_BYTES / 4,
+        }
+    }
+}
+
+/// Hashes the values of a key. As in a sink, the hash does not depend on the names of the fields,
+/// the width of an integer or the scale of a decimal.
+pub fn key_hash(key: &Value) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    add(key, &mut hasher);
+    hasher.finish()
+}
+
+fn add(value: &Value, hasher: &mut DefaultHasher) {
+    match value {
+        Value::Struct(row) => row.values.iter().for_each(|value| add(value, hasher)),
+        Value::Array(items) => items.iter().for_each(|item| add(item, hasher)),
+        Value::Map(entries) => entries.iter().for_each(|(_, value)| add(value, hasher)),
+        Value::Bytes(bytes) => bytes.hash(hasher),
+        Value::String(text) => text.hash(hasher),
+        Value::Date(ms) => ms.to_string().hash(hasher),
+        Value::Decimal(number) => {
+            let mut number = *number;
+            while number.scale > 0 && number.unscaled % 10 == 0 {
+                number.unscaled /= 10;
+                number.scale -= 1;
+            }
+            number.to_string().hash(hasher);
+        }
+        other => other.to_string().hash(hasher),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::Decimal;
+
+    use super::*;
+
+    #[test]
+    fn several_passes_find_each_remaining_row_once() {
+        let mut found = Vec::new();
+        let mut passes = 0;
+        let mut next = Some(0);
+        while let Some(first) = next {
+            let mut rows = LiveRows::new(first, 20 * ENTRY_BYTES);
+            let key = |id: i32| StoredKey { bytes: id.to_string().into(), partition: 0 };
+            let hash = |id| key_hash(&Value::Int32(id));
+            (0..300).step_by(3).for_each(|id| rows.refresh(hash(id)));
+            (0..300).for_each(|id| rows.set(hash(id), &key(id), Some(id)));
+            (1..300).step_by(3).for_each(|id| rows.set(hash(id), &key(id), None));
+            next = rows.next_hash();
+            found.extend(rows.into_rows().into_iter().map(|(_, _, id)| id));
+            passes += 1;
+        }
+        found.sort_unstable();
+        assert_eq!(found, (2..300).step_by(3).collect::<Vec<_>>());
+        assert!(passes > 5);
+    }
+
+    #[test]
+    fn a_widened_key_keeps_its_hash() {
+        let decimal = Value::Decimal(Decimal { unscaled: 700, scale: 2 });
+        assert_eq!(key_hash(&Value::Int32(7)), key_hash(&Value::Int64(7)));
+        assert_eq!(key_hash(&Value::Int32(7)), key_hash(&decimal));
+    }
+}

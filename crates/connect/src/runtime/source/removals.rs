@@ -1,0 +1,466 @@
+//! Carries out a source's [`Removal`]: reads the table's topic, and deletes the rows that it finds.
+//!
+//! All earlier records are written before the topic is read, and no later record is written until
+//! the deletes are. The request's source offset follows the last delete. After a crash, the source
+//! therefore repeats the request, and the topic then shows which rows are left. With exactly-once
+//! support, a removal spans several transactions, so that its size cannot make one time out.
+//!
+//! A delete has the key bytes that the topic has, so that compaction removes the row.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::admin::OffsetSpec;
+use ottla_client::producer::Delivery;
+use ottla_client::wire::murmur2::partition_for_key;
+use ottla_client::{
+    Bytes, ClientConfig, ConsumerRecord, Error, ErrorCode, ProducerRecord, RecordHeader,
+};
+use ottla_connect_api::config::Properties;
+use ottla_connect_api::data::SchemaAndValue;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::{Removal, Scope};
+use ottla_connect_api::{ConnectError, SourceTask};
+use ottla_connect_warnings::{resolve, retrying, skipped};
+use tokio::time::sleep;
+
+use super::delete_events::{Filler, KeyValues, Template, tombstone};
+use super::live_rows::{LiveRows, StoredKey, key_hash};
+use super::ownership::{Ownership, Samples, Verdict};
+use super::topic_reader::{Offsets, TopicReader};
+use super::{Commits, SourceRunner, handle_send_error};
+use crate::runtime::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
+use crate::runtime::stages::StageResult;
+use crate::runtime::stall::StallWatch;
+
+/// Memory for the keys of one pass over a topic.
+const KEYS_BYTES_MAX: usize = 128 << 20;
+/// Maximum number of records in flight, or in one transaction.
+const DELETES_MAX: usize = 10_000;
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// The header in which a registry converter can store the ID of the key's schema.
+const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
+/// Subject of the warning about a topic that cannot be read at the moment.
+const READ: &str = "reading a topic for deletes";
+
+/// What a task remembers between removals, by the tables' topics before the transforms.
+pub struct Removals {
+    client: ClientConfig,
+    marks: BTreeMap<String, Offsets>,
+    /// The offsets before which all of a table's rows have been deleted.
+    cleared: BTreeMap<String, Offsets>,
+}
+
+impl Removals {
+    /// `client` is the configuration of the task's producer.
+    pub fn new(client: ClientConfig) -> Removals {
+        Removals { client, marks: BTreeMap::new(), cleared: BTreeMap::new() }
+    }
+}
+
+/// A removal in progress.
+struct Plan {
+    request: Removal,
+    /// The topic after the transforms.
+    topic: String,
+    /// `None` if the task recognizes its records and builds their deletes.
+    format: Option<(Template, Ownership)>,
+    /// The template for the last stored row, if the source does not know the table's columns.
+    adopted: Option<Arc<Template>>,
+    /// Reasons why some rows get no delete.
+    gaps: Vec<&'static str>,
+}
+
+/// How a row is deleted.
+struct Row {
+    event: Event,
+    key_schema: Option<Bytes>,
+}
+
+enum Event {
+    /// The key's values, and the row's own template if it has one.
+    Derived(KeyValues, Option<Arc<Template>>),
+    Built(Box<ConnectRecord>),
+}
+
+enum Failure {
+    Read(Error),
+    Task(ConnectError),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Read(error)
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Failure {
+        Failure::Task(error)
+    }
+}
+
+const EXPIRED: &str = "retention has removed older records, whose keys are unknown; hint: set \
+    cleanup.policy=compact, and delete these rows from the copies yourself";
+const DENIED: &str = "the connector may not read the topic; hint: allow its producer's principal \
+    to READ the topic, and delete these rows from the copies yourself";
+const KEYLESS: &str = "records without a key cannot be deleted; hint: set message.key.columns";
+const UNREADABLE: &str = "the connector's converters cannot read some of the records";
+const SHARED: &str = "some records do not show which table they belong to; hint: keep the table's \
+    name in the records, as ByLogicalTableRouter and ExtractNewRecordState's add.fields do";
+const SCATTERED: &str = "the transforms choose the topic by a row's values";
+
+impl SourceRunner {
+    /// Deletes the rows, and reports those that cannot be deleted.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as sending an ordinary record.
+    pub(super) async fn remove(
+        &mut self,
+        request: Removal,
+        task: &mut dyn SourceTask,
+    ) -> Result<(), ConnectError> {
+        let table = request.event.topic.clone();
+        let mark = self.removals.marks.get(&table);
+        let had_rows = mark.is_some_and(|mark| mark.by_partition.values().any(|end| *end > 0));
+        if request.scope == Scope::Unrefreshed && !had_rows {
+            return Ok(());
+        }
+        let report = |reason: &str| {
+            let message =
+                format!("rows that were removed from {table} may get no deletes: {reason}");
+            skipped(&message, &message);
+        };
+        let is_mark = request.scope == Scope::Mark;
+        let mut plan = match self.plan(request).await {
+            Ok(Some(plan)) => plan,
+            Ok(None) => return Ok(()),
+            // The transforms may reject every delete of a table that never has one.
+            Err(_) if is_mark => return Ok(()),
+            Err(error) => {
+                report(&format!("the transforms reject a delete: {}", with_causes(&error)));
+                return Ok(());
+            }
+        };
+        loop {
+            self.settle(Vec::new(), task).await?;
+            match self.attempt(&mut plan, task).await {
+                Ok(()) => break,
+                Err(Failure::Task(error)) => return Err(error),
+                Err(Failure::Read(error))
+                    if error.code() == Some(ErrorCode::TopicAuthorizationFailed) =>
+                {
+                    plan.add_gap(DENIED);
+                    break;
+                }
+                Err(Failure::Read(error)) => {
+                    let topic = &plan.topic;
+                    let message = format!("cannot read {topic} to derive deletes, will retry");
+                    retrying(READ, format!("{message}: {error}"));
+                    sleep(RETRY_BACKOFF).await;
+                }
+            }
+        }
+        resolve(READ);
+        plan.gaps.iter().for_each(|gap| report(&format!("in topic {}, {gap}", plan.topic)));
+        Ok(())
+    }
+
+    /// Finds out what the transforms do with the table's records. Returns `None` if they drop its
+    /// deletes.
+    async fn plan(&mut self, request: Removal) -> Result<Option<Plan>, ConnectError> {
+        let topic = request.event.topic.clone();
+        let mut plan = Plan { request, topic, format: None, adopted: None, gaps: Vec::new() };
+        let request = &plan.request;
+        let Some(mut template) = Template::new(&request.event) else {
+            if let Ok(Some(routed)) = self.probe(request.event.clone()).await {
+                plan.topic = routed.topic;
+            }
+            return Ok(Some(plan));
+        };
+        if !template.has_columns() {
+            let keyed = template.with_empty_key();
+            if self.probe(keyed.sample_delete()).await.is_ok() {
+                template = keyed;
+            }
+        }
+        let mut samples = Samples { rows: Vec::new(), deletes: Vec::new(), others: Vec::new() };
+        for record in with_tombstone(template.sample_delete(), request) {
+            samples.deletes.extend(self.probe(record).await?);
+        }
+        let Some(delete) = samples.deletes.first() else { return Ok(None) };
+        plan.topic.clone_from(&delete.topic);
+        // A transform may reject a made-up value, such as a date that it cannot parse.
+        for fills_optional in [true, false] {
+            let [first, second] =
+                [0, 1].map(|number| template.sample(Filler { number, fills_optional }));
+            if let Ok(Some(first)) = self.probe(first).await
+                && let Ok(Some(second)) = self.probe(second).await
+            {
+                samples.rows = vec![first, second];
+                break;
+            }
+        }
+        for table in &request.others {
+            let other = template.for_table(table);
+            let row = other.sample(Filler { number: 0, fills_optional: false });
+            let routed = match self.probe(row).await {
+                Ok(Some(row)) => Some(row),
+                _ => self.probe(other.sample_delete()).await.ok().flatten(),
+            };
+            samples.others.extend(routed.filter(|record| record.topic == plan.topic));
+        }
+        let writers = self.context.statuses.connectors_of(&plan.topic);
+        let has_other_writer = writers.iter().any(|name| {
+            *name != self.id.connector
+                && !self.context.offsets.cache().for_connector(name).is_empty()
+        });
+        let ownership = Ownership::new(&request.event, &samples, has_other_writer);
+        if request.scope != Scope::Mark && samples.rows.iter().any(|row| row.topic != plan.topic) {
+            plan.add_gap(SCATTERED);
+        }
+        plan.format = Some((template, ownership));
+        Ok(Some(plan))
+    }
+
+    /// Transforms a sample. An error is neither tolerated nor reported.
+    async fn probe(&mut self, record: ConnectRecord) -> StageResult<ConnectRecord> {
+        let policy = ErrorPolicy::new(&Properties::new());
+        self.stages.transform(&policy, record, &mut |_| {}).await
+    }
+
+    async fn attempt(&mut self, plan: &mut Plan, task: &mut dyn SourceTask) -> Result<(), Failure> {
+        let table = plan.request.event.topic.clone();
+        let mut reader =
+            TopicReader::open(&self.removals.client, &self.producer, &plan.topic).await?;
+        let end = reader.offsets(OffsetSpec::Latest).await?;
+        let is_current = |offsets: &&Offsets| offsets.topic_id == end.topic_id;
+        let mark = self.removals.marks.get(&table).filter(is_current).cloned();
+        match (plan.request.scope, mark) {
+            (Scope::Mark, _) => {
+                self.removals.marks.insert(table, end);
+            }
+            (Scope::All, _) => {
+                self.delete_rows(plan, &mut reader, &end, &end, task).await?;
+                self.removals.cleared.insert(plan.table(), end);
+            }
+            (Scope::Unrefreshed, Some(mark)) => {
+                self.delete_rows(plan, &mut reader, &mark, &end, task).await?;
+            }
+            // The topic is newer than the mark, and so are all of its rows.
+            (Scope::Unrefreshed, None) => {}
+        }
+        reader.close().await;
+        Ok(())
+    }
+
+    /// Deletes the rows that have no record between `mark` and `end`.
+    async fn delete_rows(
+        &mut self,
+        plan: &mut Plan,
+        reader: &mut TopicReader,
+        mark: &Offsets,
+        end: &Offsets,
+        task: &mut dyn SourceTask,
+    ) -> Result<(), Failure> {
+        let mut start = reader.offsets(OffsetSpec::Earliest).await?;
+        let cleared = self.removals.cleared.get(&plan.table());
+        let cleared = cleared.filter(|offsets| offsets.topic_id == end.topic_id);
+        for (partition, offset) in &mut start.by_partition {
+            let needed = cleared.map_or(0, |cleared| cleared.get(*partition));
+            if needed < mark.get(*partition).min(*offset) {
+                plan.add_gap(EXPIRED);
+            }
+            *offset = needed.max(*offset);
+        }
+        if start.by_partition.iter().all(|(partition, offset)| *offset >= mark.get(*partition)) {
+            return Ok(());
+        }
+        let partitions = end.by_partition.len() as i32;
+        let policy = ErrorPolicy::new(&Properties::new());
+        let mut count = 0_u64;
+        let mut next_hash = Some(0);
+        while let Some(first_hash) = next_hash {
+            let mut rows = LiveRows::new(first_hash, KEYS_BYTES_MAX);
+            reader.seek(&start, end).await?;
+            while let Some(records) = reader.next().await? {
+                for record in records {
+                    let is_refreshed = record.offset >= mark.get(record.partition);
+                    let Ok(Some(stored)) =
+                        self.stages.to_record(&policy, &record, &mut |_| {}).await
+                    else {
+                        plan.add_gap(UNREADABLE);
+                        if is_refreshed {
+                            // Any of the older rows could be the one that this record refreshes.
+                            return Ok(());
+                        }
+                        continue;
+                    };
+                    if is_refreshed {
+                        rows.refresh(key_hash(&stored.key.value));
+                    } else {
+                        plan.collect(&mut rows, &record, &stored, task);
+                    }
+                }
+            }
+            next_hash = rows.next_hash();
+            let mut deliveries = Vec::new();
+            for (hash, key, row) in rows.into_rows() {
+                for record in self.deletes(plan, hash, &key, row, partitions).await? {
+                    deliveries.extend(self.dispatch(record).await?);
+                }
+                count += 1;
+                if deliveries.len() >= DELETES_MAX {
+                    self.settle(std::mem::take(&mut deliveries), task).await?;
+                }
+            }
+            self.settle(deliveries, task).await?;
+        }
+        tracing::info!(task = %self.id, topic = plan.topic, rows = count, "deletes derived from the topic");
+        Ok(())
+    }
+
+    /// Transforms and converts the records that delete a row.
+    async fn deletes(
+        &mut self,
+        plan: &Plan,
+        hash: u64,
+        key: &StoredKey,
+        row: Row,
+        partitions: i32,
+    ) -> Result<Vec<ProducerRecord>, ConnectError> {
+        let event = match (row.event, &plan.format) {
+            (Event::Built(event), _) => *event,
+            (Event::Derived(values, Some(template)), _) => template.delete(&values),
+            (Event::Derived(values, None), Some((template, _))) => template.delete(&values),
+            (Event::Derived(..), None) => unreachable!("only a template derives events"),
+        };
+        let SourceRunner { id, policy, stages, .. } = &*self;
+        let mut report = |failure: RecordFailure<'_>| {
+            policy.report(id, &failure, FailedRecord::Source(None));
+        };
+        let mut records = Vec::new();
+        for record in with_tombstone(event, &plan.request) {
+            let Some(mut record) = stages.transform(policy, record, &mut report).await? else {
+                continue;
+            };
+            if key_hash(&record.key.value) != hash {
+                record.key = SchemaAndValue::NULL;
+            }
+            let Some(converted) = stages.to_bytes(policy, &record, &mut report).await? else {
+                continue;
+            };
+            // If the key's format has changed, the delete must still precede the row's next record.
+            let current = converted.key.filter(|current| *current != key.bytes);
+            let partition = current.map(|current| partition_for_key(&current, partitions));
+            let mut headers = converted.headers;
+            headers.retain(|header| header.key != KEY_SCHEMA_HEADER);
+            headers.extend(
+                row.key_schema
+                    .clone()
+                    .map(|id| RecordHeader { key: KEY_SCHEMA_HEADER.into(), value: Some(id) }),
+            );
+            records.push(ProducerRecord {
+                topic: plan.topic.clone(),
+                partition: record.partition.or(partition),
+                timestamp: record.timestamp,
+                key: Some(key.bytes.clone()),
+                value: converted.value,
+                headers,
+            });
+        }
+        Ok(records)
+    }
+
+    /// Waits until consumers can read all records that were sent so far.
+    async fn settle(
+        &mut self,
+        deletes: Vec<Delivery>,
+        task: &mut dyn SourceTask,
+    ) -> Result<(), ConnectError> {
+        if let Commits::Transactions(transactions) = &mut self.commits {
+            return transactions.commit(&self.offsets, task).await;
+        }
+        StallWatch::new("the deletes and the records before them")
+            .wait(self.producer.flush())
+            .await;
+        for delivery in deletes {
+            if let Err(error) = delivery.await {
+                handle_send_error(self.policy.tolerates_all, error)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    /// Identifies the table. A task that builds its own deletes names it in the event's key, because
+    /// its tables can share a topic before any transform.
+    fn table(&self) -> String {
+        let event = &self.request.event;
+        format!("{} {}", event.topic, event.key.value.as_str().unwrap_or_default())
+    }
+
+    /// Applies a record of the topic to the rows. `stored` is the converted record.
+    fn collect(
+        &mut self,
+        rows: &mut LiveRows<Row>,
+        record: &ConsumerRecord,
+        stored: &ConnectRecord,
+        task: &dyn SourceTask,
+    ) {
+        let event = self.event(stored, task);
+        let Some(bytes) = record.key.clone() else {
+            // A table that has a key can also have truncate events, which have none.
+            if event.is_some() && self.request.event.key.schema.is_none() {
+                self.add_gap(KEYLESS);
+            }
+            return;
+        };
+        let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
+        let key_schema = header.and_then(|header| header.value.as_deref());
+        let row =
+            event.map(|event| Row { event, key_schema: key_schema.map(Bytes::copy_from_slice) });
+        let key = StoredKey { bytes, partition: record.partition };
+        rows.set(key_hash(&stored.key.value), &key, row);
+    }
+
+    /// Returns the delete for a record of the topic, or `None` if it is not a row of the table.
+    fn event(&mut self, stored: &ConnectRecord, task: &dyn SourceTask) -> Option<Event> {
+        if stored.value.value.is_null() {
+            return None;
+        }
+        let Some((template, ownership)) = &self.format else {
+            let event = task.derived_delete(&self.request.event, stored)?;
+            return Some(Event::Built(Box::new(event)));
+        };
+        match ownership.judge(stored) {
+            Verdict::Row => {}
+            Verdict::NoRow => return None,
+            Verdict::Unknown => {
+                self.add_gap(SHARED);
+                return None;
+            }
+        }
+        let key = template.key_values(stored);
+        if !template.has_columns() {
+            let row = template.stored_row(stored, &key);
+            if !self.adopted.as_ref().is_some_and(|adopted| adopted.has_row(&row)) {
+                self.adopted = Some(Arc::new(template.with_row(&row)));
+            }
+        }
+        Some(Event::Derived(key, self.adopted.clone()))
+    }
+
+    fn add_gap(&mut self, gap: &'static str) {
+        if !self.gaps.contains(&gap) {
+            self.gaps.push(gap);
+        }
+    }
+}
+
+fn with_tombstone(event: ConnectRecord, request: &Removal) -> Vec<ConnectRecord> {
+    let tombstone = request.has_tombstones.then(|| tombstone(&event));
+    std::iter::once(event).chain(tombstone).collect()
+}
