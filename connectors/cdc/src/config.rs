@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
+use ottla_connect_api::data::{Schema, SchemaType};
 use ottla_connect_api::json::Json;
 use ottla_connect_warnings as warnings;
 use ottla_connectors_common::keys::warn_if_set;
 use ottla_connectors_common::tolerance::Tolerance;
 
+use crate::aliases::Aliases;
 use crate::envelope::Operation;
 use crate::filters::{Filter, NamePatterns};
 use crate::key_columns::KeyColumns;
@@ -18,6 +20,8 @@ use crate::masks::Masks;
 use crate::metadata;
 use crate::naming::{Adjustment, Naming, topic_name};
 use crate::signals::SignalConfig;
+
+const SKIPPED: &str = "skipped.operations";
 
 /// Values of the shared settings.
 pub struct CdcConfig {
@@ -30,6 +34,12 @@ pub struct CdcConfig {
     pub has_tombstones: bool,
     /// Codes of the operations that produce no events.
     skipped: Vec<String>,
+    /// Whether rows that the database removed without logging them get delete events.
+    pub derives_deletes: bool,
+    /// Whether a truncation is such a removal. Otherwise, `skipped.operations` is set, and decides
+    /// whether there is a truncate event.
+    pub truncates_by_deletes: bool,
+    pub(crate) has_transforms: bool,
     pub masks: Masks,
     pub keys: KeyColumns,
     /// The policy for values that cannot be converted.
@@ -66,9 +76,11 @@ impl CdcConfig {
         let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
         let millis = |name: &str| Duration::from_millis(number(name));
         metadata::warn_if_requested(settings);
-        let reason = "Java classes cannot run. On PostgreSQL, REPLICA IDENTITY FULL provides \
-                      unchanged TOAST values without reselecting them";
+        let reason = "Java classes cannot run. The PostgreSQL source reselects unchanged TOAST \
+                      values by itself";
         warn_if_set(settings, POST_PROCESSORS, reason);
+        let skipped = skipped_operations(settings);
+        let truncates_by_deletes = !properties.contains_key(SKIPPED);
         Ok(CdcConfig {
             name: settings.string("topic.prefix"),
             naming: Naming {
@@ -80,7 +92,10 @@ impl CdcConfig {
             initial_statements: settings.string("database.initial.statements").replace(";;", ";"),
             filter: Filter::new(settings, schemas)?,
             has_tombstones: settings.flag("tombstones.on.delete"),
-            skipped: skipped_operations(settings),
+            derives_deletes: !skipped.iter().any(|code| code == "d" || code == "t"),
+            truncates_by_deletes,
+            skipped: if truncates_by_deletes { vec!["t".to_owned()] } else { skipped },
+            has_transforms: properties.contains_key("transforms"),
             masks: Masks::new(properties)?,
             keys: KeyColumns::new(settings)?,
             tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES, PROCESSING_FAILURES]),
@@ -117,9 +132,24 @@ impl CdcConfig {
         Json::object([("server", self.name.as_str().into())])
     }
 
-    /// Returns true if the operation produces no events.
+    /// Returns true if the operation produces no events of its own kind.
     pub fn skips(&self, operation: Operation) -> bool {
         self.skipped.iter().any(|letter| letter == operation.code())
+    }
+
+    /// Returns true if one of a column's names decides how events show it.
+    pub fn has_column_pattern(
+        &self,
+        schema: &str,
+        table: &str,
+        column: &str,
+        aliases: &Aliases,
+    ) -> bool {
+        let names = aliases.names(schema, table, column);
+        let mask = self.masks.for_column(&names, &Schema::new(SchemaType::String));
+        let is_shown_by_default = self.filter.has_column("", "", "", &Aliases::default());
+        !matches!(mask, Ok(None))
+            || self.filter.has_column(schema, table, column, aliases) != is_shown_by_default
     }
 
     /// Warns about the custom statements that apply to none of the qualified table names that a
@@ -154,11 +184,11 @@ impl CdcConfig {
 }
 
 fn skipped_operations(settings: &Settings) -> Vec<String> {
-    const KEY: &str = "skipped.operations";
-    let codes = settings.list(KEY);
+    let codes = settings.list(SKIPPED);
     let known = ["c", "u", "d", "t", "m", "none", "NONE", ""];
     if let Some(code) = codes.iter().find(|code| !known.contains(&code.as_str())) {
-        warnings::warn(KEY, format!("{KEY}={code} skips nothing: expected c, u, d, t or none"));
+        let message = format!("{SKIPPED}={code} skips nothing: expected c, u, d, t or none");
+        warnings::warn(SKIPPED, message);
     }
     codes.to_vec()
 }

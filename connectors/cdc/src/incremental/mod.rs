@@ -20,6 +20,6 @@ mod snapshots;
 mod statements;
 
 pub use chunk::{Cell, Change, Chunk, Row, WindowEnd};
-pub use progress::{Key, Range, Request, SnapshotProgress, TABLES};
+pub use progress::{Key, Range, Refresh, Request, SnapshotProgress, TABLES};
 pub use snapshots::Snapshots;
 pub use statements::{Column, Layout, Order, Statements};

@@ -13,6 +13,7 @@ const TABLE: &str = "incremental_snapshot_collections_id";
 const FILTER: &str = "incremental_snapshot_collections_additional_condition";
 const SURROGATE_KEY: &str = "incremental_snapshot_collections_surrogate_key";
 const SIGNAL: &str = "incremental_snapshot_collections_correlation_id";
+const REFRESH: &str = "incremental_snapshot_collections_refresh";
 const LAST_KEY: &str = "incremental_snapshot_primary_key";
 const LARGEST_KEY: &str = "incremental_snapshot_maximum_key";
 const TOPIC_OFFSET: &str = "incremental_snapshot_signal_offset";
@@ -21,7 +22,25 @@ const PAUSED: &str = "incremental_snapshot_paused";
 /// Values of a table's ordering columns, in the database's text format.
 pub type Key = Vec<String>;
 
-/// A table whose snapshot was requested by a signal.
+/// The purpose of a snapshot that the source starts by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refresh {
+    /// Emitting rows that were added or changed without being logged.
+    Add,
+    /// Emitting all rows, and then deleting the rows that only the topic has.
+    Replace,
+}
+
+impl Refresh {
+    fn name(self) -> &'static str {
+        match self {
+            Refresh::Add => "add",
+            Refresh::Replace => "replace",
+        }
+    }
+}
+
+/// A table whose snapshot was requested.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
     /// Qualified name: `schema.table` or `database.table`.
@@ -32,6 +51,8 @@ pub struct Request {
     pub surrogate_key: Option<String>,
     /// The signal ID.
     pub signal: Option<String>,
+    /// `None` if a signal made the request.
+    pub refresh: Option<Refresh>,
 }
 
 /// The part of a table's key range that remains to be read.
@@ -63,7 +84,14 @@ impl Request {
             [(FILTER, &self.filter), (SURROGATE_KEY, &self.surrogate_key), (SIGNAL, &self.signal)];
         let present =
             optional.into_iter().filter_map(|(name, text)| Some((name, text.clone()?.into())));
-        Json::object([(TABLE, Json::from(self.table.as_str()))].into_iter().chain(present))
+        let refresh = self.refresh.map(|refresh| (REFRESH, refresh.name().into()));
+        let table = (TABLE, Json::from(self.table.as_str()));
+        Json::object([table].into_iter().chain(present).chain(refresh))
+    }
+
+    /// Returns true if the rows that the snapshot does not find are deleted.
+    pub fn replaces(&self) -> bool {
+        self.refresh == Some(Refresh::Replace)
     }
 
     fn from_json(json: &Json) -> Option<Request> {
@@ -75,6 +103,9 @@ impl Request {
             filter: text(FILTER),
             surrogate_key: text(SURROGATE_KEY),
             signal: text(SIGNAL),
+            refresh: [Refresh::Add, Refresh::Replace]
+                .into_iter()
+                .find(|refresh| text(REFRESH).as_deref() == Some(refresh.name())),
         })
     }
 }
@@ -92,7 +123,9 @@ impl SnapshotProgress {
         let list = nested(TABLES).unwrap_or(Json::Null);
         let tables: VecDeque<Request> =
             list.elements().iter().filter_map(Request::from_json).collect();
-        let range = key(LARGEST_KEY).filter(|_| !tables.is_empty()).map(|(columns, largest)| {
+        // A replacement starts over, because the worker no longer knows where it began.
+        let resumes = tables.front().is_some_and(|first| !first.replaces());
+        let range = key(LARGEST_KEY).filter(|_| resumes).map(|(columns, largest)| {
             let last = key(LAST_KEY).filter(|(names, _)| *names == columns).map(|(_, last)| last);
             Range { columns, last, largest }
         });

@@ -1,8 +1,10 @@
 //! The incremental snapshot state machine. Its inputs are signals, chunks and changes; its outputs
 //! are rows and progress. Performs no I/O.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ottla_connect_api::removal::Scope;
 use ottla_connect_warnings as warnings;
 
 use super::chunk::{Cell, Change, Chunk, Row, WindowEnd};
@@ -22,12 +24,23 @@ pub struct Snapshots<C, E> {
     /// The current chunk of the first table and the point that closes its window. The inner option
     /// is `None` once the window has closed.
     window: Option<(Chunk<C, E>, Option<WindowEnd>)>,
+    /// Whether the start of the first table's replacement has been marked.
+    is_marked: bool,
+    /// The removals that the source has not taken yet, with their tables.
+    removals: VecDeque<(String, Scope)>,
 }
 
 impl<C: Cell, E> Snapshots<C, E> {
     /// Resumes from the progress stored in an offset.
     pub fn new(connector: &str, progress: SnapshotProgress) -> Self {
-        Snapshots { connector: connector.to_owned(), progress, list: None, window: None }
+        Snapshots {
+            connector: connector.to_owned(),
+            progress,
+            list: None,
+            window: None,
+            is_marked: false,
+            removals: VecDeque::new(),
+        }
     }
 
     /// Returns the progress after the latest signal or row.
@@ -65,6 +78,36 @@ impl<C: Cell, E> Snapshots<C, E> {
         }
     }
 
+    /// Queues a snapshot that no signal has requested, or reports why it was skipped.
+    pub fn refresh(&mut self, request: Request) {
+        let table = request.table.clone();
+        match self.enqueue(vec![request]) {
+            Ok(()) => {
+                tracing::info!(connector = self.connector, table, "automatic snapshot queued")
+            }
+            Err(reason) => {
+                let message = format!("{table}: automatic snapshot skipped: {reason}");
+                warnings::skipped("automatic snapshot", message);
+            }
+        }
+    }
+
+    /// Drops all snapshots that no signal has requested.
+    pub fn cancel_refreshes(&mut self) {
+        let tables = &mut self.progress.tables;
+        let has_first = tables.front().is_some_and(|first| first.refresh.is_some());
+        tables.retain(|request| request.refresh.is_none());
+        self.list = None;
+        if has_first {
+            self.begin_first_table();
+        }
+    }
+
+    /// Takes the next removal that a replacement needs, with the qualified name of its table.
+    pub fn next_removal(&mut self) -> Option<(String, Scope)> {
+        self.removals.pop_front()
+    }
+
     /// Returns the table whose next chunk should be read now, with its remaining range if its
     /// snapshot has started.
     pub fn next_request(&self) -> Option<(&Request, Option<&Range>)> {
@@ -76,12 +119,29 @@ impl<C: Cell, E> Snapshots<C, E> {
     /// Buffers the chunk requested by [`next_request`](Self::next_request). The stream must not have advanced
     /// since the chunk was read.
     pub fn buffer(&mut self, chunk: Chunk<C, E>, window_end: WindowEnd) {
+        if let Some(first) = self.progress.tables.front().filter(|first| first.replaces())
+            && !self.is_marked
+        {
+            self.removals.push_back((first.table.clone(), Scope::Mark));
+            self.is_marked = true;
+        }
         self.window = Some((chunk, Some(window_end)));
+    }
+
+    /// Drops the first table without a report.
+    pub fn skip_table(&mut self) {
+        self.progress.tables.pop_front();
+        self.begin_first_table();
     }
 
     /// Finishes the first table. `failure` is the reason if the table could not be read completely.
     pub fn end_table(&mut self, failure: Option<&str>) {
         let Some(request) = self.progress.tables.pop_front() else { return };
+        if request.replaces() && failure.is_none() {
+            // Without a chunk, the table is empty.
+            let scope = if self.is_marked { Scope::Unrefreshed } else { Scope::All };
+            self.removals.push_back((request.table.clone(), scope));
+        }
         self.begin_first_table();
         let connector = self.connector.as_str();
         let table = request.table.as_str();
@@ -162,8 +222,7 @@ impl<C: Cell, E> Snapshots<C, E> {
     }
 
     fn execute(&mut self, id: &str, execute: &Execute, all: &[String]) -> Result<String, String> {
-        let mut bytes = self.list().map_or(0, |list| list.len());
-        let mut requests = execute.requests(id, all)?;
+        let requests = execute.requests(id, all)?;
         let names: Vec<&str> = requests.iter().map(|request| request.table.as_str()).collect();
         let mut message = format!("incremental snapshot requested for {}", names.join(", "));
         let unmatched =
@@ -171,13 +230,19 @@ impl<C: Cell, E> Snapshots<C, E> {
         for pattern in unmatched {
             message.push_str(&format!("; no table that the connector reads matches {pattern}"));
         }
-        // A table in progress is queued again, because the signal also covers the rows already
+        self.enqueue(requests)?;
+        Ok(message)
+    }
+
+    fn enqueue(&mut self, mut requests: Vec<Request>) -> Result<(), String> {
+        let mut bytes = self.list().map_or(0, |list| list.len());
+        // A table in progress is queued again, because the request also covers the rows already
         // read.
         let started = usize::from(self.progress.range.is_some() || self.window.is_some());
         requests.retain(|new| {
             !self.progress.tables.iter().skip(started).any(|known| {
-                (&known.table, &known.filter, &known.surrogate_key)
-                    == (&new.table, &new.filter, &new.surrogate_key)
+                (&known.table, &known.filter, &known.surrogate_key, known.refresh)
+                    == (&new.table, &new.filter, &new.surrogate_key, new.refresh)
             })
         });
         for request in &requests {
@@ -191,7 +256,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         }
         self.progress.tables.extend(requests);
         self.list = None;
-        Ok(message)
+        Ok(())
     }
 
     fn stop(&mut self, patterns: &[Pattern]) -> Result<String, String> {
@@ -228,6 +293,7 @@ impl<C: Cell, E> Snapshots<C, E> {
     fn begin_first_table(&mut self) {
         self.list = None;
         self.window = None;
+        self.is_marked = false;
         self.progress.range = None;
         self.progress.is_paused &= !self.progress.tables.is_empty();
     }

@@ -5,21 +5,25 @@
 //! due and then takes the rows that are ready.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
+use ottla_connect_api::removal::Scope;
 use ottla_connect_warnings as warnings;
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep_until};
 
 use super::config::SignalConfig;
-use super::lists::TableLists;
+use super::lists::{INVENTORY, TableLists, inventory_of};
 use super::reading::{self, CLOSE, ChunkError, Database, OPEN};
 use super::signal::Signal;
 use super::topic::Topic;
 use crate::config::CdcConfig;
-use crate::incremental::{Cell, Change, Row, SnapshotProgress, Snapshots, TABLES, WindowEnd};
+use crate::incremental::{
+    Cell, Change, Refresh, Request, Row, SnapshotProgress, Snapshots, TABLES, WindowEnd,
+};
 
 /// Offset field that names the topic to which the stored signal offset refers.
 const TOPIC: &str = "incremental_snapshot_signal_topic";
@@ -37,6 +41,8 @@ pub struct Signals<C, E> {
     config: SignalConfig,
     snapshots: Snapshots<C, E>,
     lists: TableLists,
+    /// The source's description of the captured tables.
+    inventory: Option<Arc<str>>,
     topic: Option<Topic>,
     /// A signal from the topic that has not been executed yet.
     pending_signal: Option<Signal>,
@@ -63,12 +69,14 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         if topic.is_some_and(|topic| topic != config.topic) {
             progress.topic_offset = None;
         }
-        if !config.is_enabled() && !progress.tables.is_empty() {
-            warnings::skipped(SNAPSHOT, "incremental snapshot stopped: signals are turned off");
-            progress = SnapshotProgress {
-                topic_offset: progress.topic_offset,
-                ..SnapshotProgress::default()
-            };
+        let is_signaled = |request: &Request| request.refresh.is_none();
+        if !config.is_enabled() {
+            if progress.tables.iter().any(is_signaled) {
+                warnings::skipped(SNAPSHOT, "incremental snapshot stopped: signals are turned off");
+                progress.tables.retain(|request| !is_signaled(request));
+                progress.range = None;
+            }
+            progress.is_paused = false;
         }
         let start = |settings| {
             Topic::start(settings, config.topic.as_str(), connector.as_str(), progress.topic_offset)
@@ -78,6 +86,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
             snapshots: Snapshots::new(&connector, progress),
             config,
             lists: TableLists::default(),
+            inventory: offset.and_then(inventory_of).map(Arc::from),
             topic,
             pending_signal: None,
             is_unsaved: false,
@@ -90,6 +99,51 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// Returns the table lists that the task needs to expand offsets.
     pub fn lists(&self) -> TableLists {
         self.lists.clone()
+    }
+
+    /// Returns the description of the captured tables that the offsets carry.
+    pub fn inventory(&self) -> Option<&str> {
+        self.inventory.as_deref()
+    }
+
+    /// Replaces the description of the captured tables in all later offsets. The source defines
+    /// its format.
+    pub fn set_inventory(&mut self, inventory: Option<&str>) {
+        if self.inventory() != inventory {
+            self.inventory = inventory.map(Arc::from);
+            self.is_unsaved = true;
+        }
+    }
+
+    /// Queues an automatic snapshot of the table with this qualified name, which writes nothing to
+    /// the database. `filter` is a SQL condition for [`Refresh::Add`].
+    pub fn refresh(&mut self, table: &str, refresh: Refresh, filter: Option<String>) {
+        let filter = filter.filter(|_| refresh == Refresh::Add);
+        let refresh = Some(refresh);
+        self.snapshots.refresh(Request {
+            table: table.to_owned(),
+            filter,
+            refresh,
+            ..Request::default()
+        });
+        self.is_unsaved = true;
+    }
+
+    /// Returns true if the snapshot in progress is an automatic one.
+    pub fn is_refreshing(&self) -> bool {
+        self.snapshots.progress().tables.front().is_some_and(|first| first.refresh.is_some())
+    }
+
+    /// Drops all automatic snapshots.
+    pub fn cancel_refreshes(&mut self) {
+        self.snapshots.cancel_refreshes();
+    }
+
+    /// Takes the next removal that a [`Refresh::Replace`] needs, with the qualified name of its
+    /// table. The source must emit all removals both before and after it takes the
+    /// [rows](Self::next_row), and before it stamps any other offset.
+    pub fn next_removal(&mut self) -> Option<(String, Scope)> {
+        self.snapshots.next_removal()
     }
 
     /// Returns true while a chunk of this table is buffered.
@@ -210,7 +264,15 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
                 self.snapshots.buffer(chunk, window_end);
             }
             Ok(None) => self.end_table(None),
-            Err(ChunkError::Rejected(reason)) => self.end_table(Some(&reason)),
+            Err(ChunkError::Missing(_)) if request.refresh.is_some() => {
+                // The source handles the missing table when its stream reaches that change.
+                self.snapshots.skip_table();
+                self.is_unsaved = true;
+                self.end_retries();
+            }
+            Err(ChunkError::Rejected(reason) | ChunkError::Missing(reason)) => {
+                self.end_table(Some(&reason));
+            }
             Err(ChunkError::Transient(reason)) => self.retry_later(&reason),
             Err(ChunkError::Disconnected(error)) => return Err(error),
         }
@@ -245,7 +307,10 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         self.is_unsaved = false;
         let Json::Object(members) = &mut offset else { return offset };
         if let Some(list) = self.snapshots.list() {
-            members.push((TABLES.to_owned(), self.lists.number(list).into()));
+            members.push((TABLES.to_owned(), self.lists.number(TABLES, list).into()));
+        }
+        if let Some(inventory) = &self.inventory {
+            members.push((INVENTORY.to_owned(), self.lists.number(INVENTORY, inventory).into()));
         }
         let progress = self.snapshots.progress();
         progress.write(members);

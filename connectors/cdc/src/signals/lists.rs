@@ -8,16 +8,26 @@ use std::sync::Arc;
 use ottla_connect_api::json::Json;
 use parking_lot::Mutex;
 
-use crate::incremental::TABLES;
+/// Offset field that holds the source's description of the captured tables.
+pub(super) const INVENTORY: &str = "captured_tables";
+
+/// Returns the source's description of the captured tables in a stored offset.
+pub fn inventory_of(offset: &Json) -> Option<&str> {
+    offset.get(INVENTORY)?.as_str()
+}
+
+/// The values of one offset field, by number.
+type Versions = BTreeMap<i64, Arc<str>>;
 
 /// The table lists that in-flight offsets refer to, shared by a reader and its task.
 #[derive(Clone, Default)]
-pub struct TableLists(Arc<Mutex<BTreeMap<i64, Arc<str>>>>);
+pub struct TableLists(Arc<Mutex<BTreeMap<&'static str, Versions>>>);
 
 impl TableLists {
-    /// Returns the number of `list`, which must be the latest list.
-    pub(super) fn number(&self, list: &Arc<str>) -> i64 {
-        let mut lists = self.0.lock();
+    /// Returns the number of `list`, which must be the latest value of the offset field.
+    pub(super) fn number(&self, field: &'static str, list: &Arc<str>) -> i64 {
+        let mut fields = self.0.lock();
+        let lists = fields.entry(field).or_default();
         let number = match lists.last_key_value() {
             Some((number, last)) if Arc::ptr_eq(last, list) => return *number,
             Some((number, _)) => number + 1,
@@ -27,22 +37,26 @@ impl TableLists {
         number
     }
 
-    /// Expands the list number in an offset that is about to be committed.
+    /// Expands the list numbers in an offset that is about to be committed.
     pub fn expand_offset(&self, mut offset: Json) -> Json {
-        if let Json::Object(members) = &mut offset
-            && let Some((_, value)) = members.iter_mut().find(|(name, _)| name == TABLES)
-            && let Some(list) =
-                value.as_i64().and_then(|number| self.0.lock().get(&number).cloned())
-        {
-            *value = Json::from(&*list);
+        let Json::Object(members) = &mut offset else { return offset };
+        let fields = self.0.lock();
+        for (name, value) in members {
+            if let Some(lists) = fields.get(name.as_str())
+                && let Some(list) = value.as_i64().and_then(|number| lists.get(&number))
+            {
+                *value = Json::from(&**list);
+            }
         }
         offset
     }
 
-    /// Drops all lists older than the one in an acknowledged record's offset.
+    /// Drops all lists older than those in an acknowledged record's offset.
     pub fn acknowledged(&self, offset: &Json) {
-        if let Some(number) = offset.get(TABLES).and_then(Json::as_i64) {
-            self.0.lock().retain(|known, _| *known >= number);
+        for (field, lists) in self.0.lock().iter_mut().filter(|(_, lists)| lists.len() > 1) {
+            if let Some(number) = offset.get(field).and_then(Json::as_i64) {
+                lists.retain(|known, _| *known >= number);
+            }
         }
     }
 }
@@ -50,6 +64,7 @@ impl TableLists {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::incremental::TABLES;
 
     #[test]
     fn lists_are_kept_until_a_later_one_is_acknowledged() {
@@ -57,11 +72,11 @@ mod tests {
         let first: Arc<str> = "[1]".into();
         let second: Arc<str> = "[2]".into();
         let offsets = [&first, &first, &second]
-            .map(|list| Json::object([(TABLES, Json::Integer(lists.number(list)))]));
+            .map(|list| Json::object([(TABLES, Json::Integer(lists.number(TABLES, list)))]));
         lists.acknowledged(&offsets[0]);
         assert_eq!(lists.expand_offset(offsets[1].clone()).get(TABLES), Some(&Json::from("[1]")));
         lists.acknowledged(&offsets[2]);
         assert_eq!(lists.expand_offset(offsets[2].clone()).get(TABLES), Some(&Json::from("[2]")));
-        assert_eq!(lists.0.lock().len(), 1);
+        assert_eq!(lists.0.lock()[TABLES].len(), 1);
     }
 }

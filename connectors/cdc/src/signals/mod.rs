@@ -9,6 +9,6 @@ mod topic;
 
 pub use config::{SignalConfig, is_consumer_key, keys};
 pub use listener::Signals;
-pub use lists::TableLists;
+pub use lists::{TableLists, inventory_of};
 pub use reading::{ChunkError, Database, TextRow};
 pub use signal::{Action, Execute, Pattern, Signal};

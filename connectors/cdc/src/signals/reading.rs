@@ -23,6 +23,8 @@ pub enum ChunkError {
     Transient(String),
     /// The table cannot be read as requested.
     Rejected(String),
+    /// The table no longer exists, or is no longer captured.
+    Missing(String),
 }
 
 /// A connection for queries. `C` is the source's cell type, and `E` builds its events.
@@ -66,7 +68,7 @@ pub async fn read_in_window<C: Cell, E: Send + Sync>(
     let marked = config
         .table
         .as_ref()
-        .filter(|_| !config.is_read_only)
+        .filter(|_| !config.is_read_only && request.refresh.is_none())
         .map(|(schema, name)| format!("{}.{}", database.quoted(schema), database.quoted(name)));
     // With the `-close` suffix, the ID still fits in Debezium's `varchar(42)`.
     let id = format!("{:016x}-{:016x}", now_ns(), RandomState::new().hash_one(0));
@@ -118,7 +120,16 @@ async fn read<C: Cell, E: Send + Sync>(
 ) -> Result<Option<Chunk<C, E>>, ChunkError> {
     let (schema, table) = request.table.split_once('.').unwrap_or_default();
     let layout = database.begin(schema, table).await?;
-    let statements = Statements::new(&layout, request).map_err(ChunkError::Rejected)?;
+    let statements = match Statements::new(&layout, request) {
+        Ok(statements) => statements,
+        Err(reason) => {
+            // A new table without rows is complete, even if it has no key.
+            let any_row = format!("SELECT 1 FROM {} LIMIT 1", layout.from);
+            let is_complete =
+                request.refresh.is_some() && database.query(&any_row).await?.is_empty();
+            return if is_complete { Ok(None) } else { Err(ChunkError::Rejected(reason)) };
+        }
+    };
     // If the table's key has changed, its snapshot starts over.
     let range = match range.filter(|range| range.columns == statements.columns) {
         Some(range) => range.clone(),

@@ -145,6 +145,7 @@ impl Execute {
                 filter: condition.map(|(_, filter)| filter.clone()),
                 surrogate_key: self.surrogate_key.clone(),
                 signal: Some(signal.to_owned()).filter(|id| !id.is_empty()),
+                refresh: None,
             }
         };
         Ok(names.into_iter().map(request).collect())
