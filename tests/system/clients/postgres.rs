@@ -10,6 +10,7 @@ mod queries;
 mod recovery;
 mod signals;
 mod to_mysql;
+mod unlogged;
 
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -272,7 +273,9 @@ async fn events_match_debezium() {
     let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE golden");
     database.run("golden", "tables.sql");
-    let worker = Worker::start(&node, directory.path(), &[], &[&database.source("golden", "")]);
+    // A periodic check would add a snapshot for the new column, which Debezium does not take.
+    let source = database.source("golden", "status.update.interval.ms=600000");
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let golden =
         std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl")).expect("the golden events");
     let expected: Vec<Json> =
@@ -324,8 +327,10 @@ async fn events_match_debezium() {
 }
 
 /// Intentional differences and their reasons.
-const DIFFERENT: [(&str, &str); 1] =
-    [("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes")];
+const DIFFERENT: [(&str, &str); 2] = [
+    ("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes"),
+    ("large 1 value.payload.after.t", "Debezium replaces an unchanged large value with a placeholder"),
+];
 
 /// Records the paths at which two values differ.
 fn compare(path: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String>) {

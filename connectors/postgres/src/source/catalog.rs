@@ -42,6 +42,14 @@ pub(crate) async fn version(connection: &mut Connection) -> Result<u32, PgError>
     version.parse().map_err(|_| PgError::protocol("the server returned an invalid version"))
 }
 
+/// Returns the LSN up to which the server streams, and which it reports even if it is idle.
+pub(super) async fn wal_end(connection: &mut Connection) -> Result<Lsn, PgError> {
+    let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
+               ELSE pg_current_wal_flush_lsn() END";
+    let end = Lsn::parse(&value(connection, sql).await?);
+    end.ok_or_else(|| PgError::protocol("the server did not report the end of its WAL"))
+}
+
 /// Loads all types.
 pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
     let rows = connection
@@ -190,8 +198,10 @@ pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Co
 pub struct Slot {
     pub plugin: String,
     pub database: String,
-    /// Whether the server has removed WAL that the slot needs.
+    /// Whether the server has invalidated the slot.
     pub is_lost: bool,
+    /// The server's code for the reason, since PostgreSQL 17.
+    pub invalidation: String,
     /// Everything before this LSN was confirmed or predates the slot.
     pub confirmed: Lsn,
     /// ID of the server process that is streaming from the slot.
@@ -202,7 +212,8 @@ pub struct Slot {
 pub(crate) async fn slot(connection: &mut Connection, name: &str) -> Result<Option<Slot>, PgError> {
     let rows = connection
         .query(&format!(
-            "SELECT plugin, database, to_jsonb(s) ->> 'wal_status', confirmed_flush_lsn, active_pid \
+            "SELECT plugin, database, to_jsonb(s) ->> 'wal_status', confirmed_flush_lsn, active_pid, \
+             to_jsonb(s) ->> 'invalidation_reason' \
              FROM pg_replication_slots s WHERE slot_name = {}",
             literal(name)
         ))
@@ -211,6 +222,7 @@ pub(crate) async fn slot(connection: &mut Connection, name: &str) -> Result<Opti
         plugin: text(row, 0),
         database: text(row, 1),
         is_lost: text(row, 2) == "lost",
+        invalidation: text(row, 5),
         confirmed: Lsn::parse(&text(row, 3)).unwrap_or_default(),
         reader: row.get(4).cloned().flatten(),
     }))

@@ -9,7 +9,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::{now_ns, reading_resumed};
 use ottla_connectors_cdc::envelope::{Operation, heartbeat};
-use ottla_connectors_cdc::incremental;
+use ottla_connectors_cdc::incremental::{self, Refresh};
+use ottla_connectors_cdc::removals::Scope;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::catalog::{self, identifier, literal};
@@ -20,7 +21,8 @@ use super::position::{DuplicateFilter, Position};
 use super::reader::{Batch, Reader, connect};
 use super::restore;
 use super::rows::Table;
-use super::streamed::{StreamedTable, fetch_toast_values, is_deleted, is_same_row};
+use super::streamed::{StreamedTable, is_deleted, is_same_row};
+use super::toast::Lookup;
 use super::types::BinaryMode;
 use crate::connection::{Connection, Purpose};
 use crate::error::{PgError, UNDEFINED_OBJECT, failed};
@@ -60,10 +62,7 @@ impl Reader {
         let mut next_check = Instant::now() + interval;
         loop {
             if stream.transaction.is_none() {
-                self.signals.reach(stream.received.0);
-                if self.signals.is_due() {
-                    self.process_signals(&mut stream, queries).await?;
-                }
+                self.work_between_transactions(&mut stream, queries).await?;
             }
             if self.is_full() {
                 self.send_batch_with_keepalives(&mut stream, queries).await?;
@@ -76,6 +75,10 @@ impl Reader {
             if now >= next_check {
                 self.check_database(&mut stream, queries).await?;
                 next_check = now + interval;
+                // The stream may already have reached the position of the check.
+                if stream.transaction.is_none() {
+                    self.work_between_transactions(&mut stream, queries).await?;
+                }
             }
             if next_heartbeat.is_some_and(|time| time <= now) {
                 self.emit_heartbeat(queries).await;
@@ -118,10 +121,10 @@ impl Reader {
                     }
                 }
                 Some(ReplicationMessage::Change { lsn, message }) => {
-                    let message = pgoutput::message(message).ok_or_else(|| {
+                    let mut message = pgoutput::message(message).ok_or_else(|| {
                         ConnectError::connect(format!("the change at {lsn} cannot be read"))
                     })?;
-                    self.prepare_tables(&mut stream, queries, &message).await?;
+                    self.prepare_tables(&mut stream, queries, &mut message).await?;
                     self.apply(&mut stream, queries, lsn, message).await?;
                 }
                 None => return Err(ConnectError::connect("cannot decode the replication stream")),
@@ -165,6 +168,32 @@ impl Reader {
         Ok(stream)
     }
 
+    async fn work_between_transactions(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        self.follow_tables(stream, queries, stream.received).await?;
+        self.signals.reach(stream.received.0);
+        if self.signals.is_due() {
+            self.process_signals(stream, queries).await?;
+        }
+        Ok(())
+    }
+
+    /// Acts on the last check of the tables, if all changes before it precede `position`.
+    async fn follow_tables(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+        position: Lsn,
+    ) -> Result<(), ConnectError> {
+        let Some(observation) = self.tracking.take_reached(position) else { return Ok(()) };
+        let confirmed = self.confirmed();
+        let interval = self.config.status_interval;
+        stream.keep_alive(confirmed, interval, Box::pin(self.follow(queries, observation))).await?
+    }
+
     /// Executes a signal or reads a chunk, then emits the rows that are ready. Keeps sending status
     /// updates in the meantime.
     async fn process_signals(
@@ -188,7 +217,7 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         let confirmed = self.confirmed();
         let check = async {
-            if self.monitor.check(queries, &self.config).await.is_err() {
+            if self.monitor.check(queries, &self.config, &mut self.tracking).await.is_err() {
                 *queries = connect(&self.config).await?;
             }
             check_server(queries, &self.config).await
@@ -288,17 +317,30 @@ impl Reader {
         self.add(vec![beat], position);
     }
 
-    /// Updates the event builders of the tables that a message changes.
+    /// Updates the event builders of the tables that a message changes, and completes its row.
     async fn prepare_tables(
         &mut self,
         stream: &mut Stream,
         queries: &mut Connection,
-        message: &Message,
+        message: &mut Message,
     ) -> Result<(), ConnectError> {
+        if let Message::Begin { commit, .. } = message {
+            // The deletes for a dropped table must not follow the rows of its successor.
+            return self.follow_tables(stream, queries, *commit).await;
+        }
         for id in message.relations() {
             if let Some(relation) = stream.announced.remove(id) {
                 stream.tables.insert(*id, self.streamed(queries, relation).await?);
             }
+        }
+        if let Message::Update { relation, old, new } = message
+            && (old.is_some() || !self.config.cdc.skips(Operation::Update))
+            && let Some(table) = stream.tables.get(relation)
+            && let Some(lookup) = Lookup::new(table, old.as_deref(), new)
+        {
+            let confirmed = self.confirmed();
+            let work = lookup.run(queries, &mut self.chunks.commits, new);
+            stream.keep_alive(confirmed, self.config.status_interval, work).await??;
         }
         if let Message::Insert { relation, new } | Message::Update { relation, new, .. } = message
             && let Some(table) = stream.tables.get_mut(relation)
@@ -389,12 +431,7 @@ impl Reader {
                 let new = None;
                 Change { operation, relation, old, new, is_in_snapshot }
             }
-            Message::Update { relation, old, mut new } => {
-                if let Some(old) = &old {
-                    let table = stream.tables.get(&relation);
-                    fetch_toast_values(queries, &mut self.chunks.commits, table, old, &mut new)
-                        .await?;
-                }
+            Message::Update { relation, old, new } => {
                 let operation = Operation::Update;
                 let new = Some(new);
                 Change { operation, relation, old, new, is_in_snapshot }
@@ -491,8 +528,15 @@ impl Reader {
         let position = self.position.clone().unwrap_or_default();
         let position = position.within(transaction.id, transaction.commit_us, lsn, operation);
         // A key change is a delete and a create, so it is not skipped with the updates.
+        let is_removal = operation == Operation::Truncate && self.config.cdc.truncates_by_deletes;
+        if is_removal && is_in_snapshot && table.is_some() {
+            // The topic has both the rows from before the truncation and the snapshot's rows.
+            self.refresh(&(schema.clone(), name.clone()), Refresh::Replace, None, false);
+        }
         let is_wanted = |table: &Table| {
-            !self.config.cdc.skips(operation) || table.changes_key(old.as_deref(), new.as_deref())
+            is_removal
+                || !self.config.cdc.skips(operation)
+                || table.changes_key(old.as_deref(), new.as_deref())
         };
         let Some(table) = table.as_ref().filter(|table| !is_in_snapshot && is_wanted(table)) else {
             // A chunk is read after the snapshot, so it already reflects any change that the
@@ -512,8 +556,11 @@ impl Reader {
             last_commit: position.last_commit,
             snapshot: "false",
         };
-        let records =
-            table.records(operation, old.as_deref(), new.as_deref(), &source, now_ns())?;
+        let records = if is_removal {
+            self.removal(table, Scope::All, &source)
+        } else {
+            table.records(operation, old.as_deref(), new.as_deref(), &source, now_ns())?
+        };
         self.signals.apply_change(&seen(!records.is_empty()));
         self.add(records, position);
         Ok(())

@@ -142,7 +142,7 @@ impl TableCheck<'_> {
             let is_in_snapshots =
                 self.facts.unpublished.contains(column) && !self.facts.generated.contains(column);
             let effect = if is_in_snapshots { "only snapshots read" } else { "events lack" };
-            self.config.cdc.filter.has_column(schema, name, column, &Default::default()).then(|| {
+            self.config.cdc.filter.has_column(schema, name, column, &self.facts.aliases).then(|| {
                 format!(
                     "{effect} the column {schema}.{name}.{column}, which {reason}; hint: if the \
                      column is not needed, add it to column.exclude.list"

@@ -14,8 +14,8 @@ use super::catalog::{self, identifier, literal};
 use super::checks::{self, Stage};
 use super::commits::Commits;
 use super::config::SourceConfig;
-use super::events::Source;
 use super::facts::{self, ReplicaIdentity, TableFacts};
+use super::lineage::Lineage;
 use super::pgoutput::{Cell, Lsn};
 use super::publication::ListedTable;
 use super::reader::Reader;
@@ -55,6 +55,7 @@ pub struct Queries<'a> {
     config: &'a SourceConfig,
     types: &'a mut PgTypes,
     chunks: &'a mut Chunks,
+    lineage: &'a mut Lineage,
     via_partition_root: bool,
 }
 
@@ -64,38 +65,50 @@ impl Reader {
         &'a mut self,
         connection: &'a mut Connection,
     ) -> (&'a mut Signals, Queries<'a>) {
-        let Reader { signals, config, types, chunks, via_partition_root, .. } = self;
+        let Reader { signals, config, types, chunks, tracking, via_partition_root, .. } = self;
+        let lineage = &mut tracking.lineage;
         (
             signals,
-            Queries { connection, config, types, chunks, via_partition_root: *via_partition_root },
+            Queries {
+                connection,
+                config,
+                types,
+                chunks,
+                lineage,
+                via_partition_root: *via_partition_root,
+            },
         )
     }
 
     /// Adds events for the rows whose window has closed.
     pub(super) fn add_chunk(&mut self, received: Lsn) -> Result<(), ConnectError> {
         let position = self.position.clone().unwrap_or_default();
-        let source = Source {
-            server: self.config.cdc.name.clone(),
-            database: self.config.server.database.clone(),
-            commit_us: now_ns() / 1000,
-            transaction: position.transaction,
-            lsn: received,
-            last_commit: position.last_commit,
-            snapshot: "incremental",
-        };
+        let source = self.source_between_transactions(received, "incremental");
+        self.add_removals(received);
         while let Some(Row { layout, cells }) = self.signals.next_row() {
             let records =
                 layout.events.records(Operation::Read, None, Some(&cells), &source, now_ns())?;
             self.add(records, position.clone());
         }
+        self.add_removals(received);
         Ok(())
+    }
+
+    /// Adds the requests that surround a replacement. They concern the table that was read last.
+    fn add_removals(&mut self, received: Lsn) {
+        while let Some((_, scope)) = self.signals.next_removal() {
+            let Some((_, table)) = &self.chunks.table else { continue };
+            let source = self.source_between_transactions(received, "false");
+            let records = self.removal(table, scope, &source);
+            self.add(records, self.position.clone().unwrap_or_default());
+        }
     }
 }
 
 impl Queries<'_> {
     async fn layout(&mut self, schema: &str, name: &str) -> Result<Layout<Arc<Table>>, ChunkError> {
         if !self.config.cdc.filter.has_table(schema, name) {
-            return Err(ChunkError::Rejected("the table is excluded by the filters".to_owned()));
+            return Err(ChunkError::Missing("the table is excluded by the filters".to_owned()));
         }
         let table = format!("{}.{}", identifier(schema), identifier(name));
         // The lock timeout is short because streaming pauses while a chunk is read.
@@ -107,9 +120,15 @@ impl Queries<'_> {
         if !self.chunks.commits.are_visible(&snapshot) {
             return Err(ChunkError::Transient("queries do not see the last commit yet".to_owned()));
         }
-        let facts = facts::table(self.connection, &self.config.publication, schema, name)
+        let mut facts = facts::table(self.connection, &self.config.publication, schema, name)
             .await
             .map_err(failure)?;
+        let condition = format!("c.oid = to_regclass({})", literal(&table));
+        self.lineage.refresh(self.connection, &condition, self.config).await.map_err(failure)?;
+        if let Some(problem) = &self.lineage.problem {
+            return Err(ChunkError::Rejected(problem.message.clone()));
+        }
+        facts.aliases = self.lineage.aliases_of(schema, name);
         let events = self.events(&facts).await?;
         let definition = &facts.definition;
         let names: Vec<String> = definition.columns.iter().map(|item| item.name.clone()).collect();
@@ -208,16 +227,7 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
     }
 
     fn log_position(&mut self) -> BoxFuture<'_, Result<u64, ChunkError>> {
-        Box::pin(async move {
-            // The server streams up to this LSN, and reports reaching it even if the database is
-            // idle.
-            let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
-                       ELSE pg_current_wal_flush_lsn() END";
-            let index = catalog::value(self.connection, sql).await.map_err(failure)?;
-            let unknown =
-                || ChunkError::Transient("the server did not report the end of its WAL".to_owned());
-            Lsn::parse(&index).map(|index| index.0).ok_or_else(unknown)
-        })
+        Box::pin(async move { Ok(catalog::wal_end(self.connection).await.map_err(failure)?.0) })
     }
 }
 
@@ -227,7 +237,8 @@ fn failure(error: PgError) -> ChunkError {
             error.into_connect("cannot read a chunk of an incremental snapshot"),
         ),
         // Waiting for a missing table or column would block the other tables.
-        "42P01" | "42703" => ChunkError::Rejected(error.to_string()),
+        "42P01" | "3F000" => ChunkError::Missing(error.to_string()),
+        "42703" => ChunkError::Rejected(error.to_string()),
         _ if error.is_transient() => ChunkError::Transient(error.to_string()),
         _ => ChunkError::Rejected(error.to_string()),
     }

@@ -100,7 +100,7 @@ fn give_up(standbys: &str) -> Result<(), ConnectError> {
     ottla_connect_warnings::skipped(
         "invisible commit",
         "a streamed commit is still not visible to queries, so events may lack the constraints and \
-         defaults of its new columns, and the large values of rows whose key it changed; hint: \
+         defaults of its new columns, and the unchanged large values of its rows; hint: \
          list the standbys in synchronous_standby_names, so that it excludes the connector",
     );
     Ok(())

@@ -13,11 +13,15 @@ use ottla_connectors_common::tolerance::Tolerance;
 use ottla_connectors_common::transforms::Transforms;
 
 use super::catalog::identifier;
+use super::checks::TABLES_SETTING;
 use super::keys::{self, BY_ROOT};
 use super::publication::ListedTable;
 use super::types::Modes;
 use crate::encryption::Encryption;
 use crate::settings::Server;
+
+const TABLE_FILTERS: [&str; 4] =
+    ["schema.include.list", "schema.exclude.list", TABLES_SETTING, "table.exclude.list"];
 
 /// When to take a snapshot of the tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +53,12 @@ pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,
     pub transforms: Transforms,
+    /// The text of the settings that select schemas and tables.
+    pub table_filters: String,
+    /// The entries of `table.include.list`, without escapes.
+    listed_tables: Vec<String>,
+    /// Whether a filter or a mask selects columns by name.
+    pub has_column_patterns: bool,
     /// The policy for a decimal NaN or infinity that null can replace.
     pub non_finite_tolerance: Tolerance,
     pub slot: String,
@@ -102,6 +112,15 @@ impl SourceConfig {
             server,
             cdc: CdcConfig::new(&settings, properties, "schema")?,
             transforms: Transforms::new(properties)?,
+            table_filters: TABLE_FILTERS.map(|key| settings.list(key).join(",")).join(";"),
+            listed_tables: settings
+                .list(TABLES_SETTING)
+                .iter()
+                .map(|item| item.replace('\\', ""))
+                .collect(),
+            has_column_patterns: properties
+                .iter()
+                .any(|(key, value)| key.starts_with("column.") && !value.trim().is_empty()),
             // Debezium also writes null for these values.
             non_finite_tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES]).lenient(),
             slot: settings.string("slot.name"),
@@ -152,6 +171,11 @@ impl SourceConfig {
     /// Returns true if the filters select the table.
     pub fn includes(&self, table: &ListedTable) -> bool {
         self.cdc.filter.has_table(&table.schema, &table.name)
+    }
+
+    /// Returns true if `table.include.list` has the table's own name rather than a wildcard.
+    pub fn lists(&self, table: &ListedTable) -> bool {
+        self.listed_tables.iter().any(|item| item.eq_ignore_ascii_case(&table.full_name()))
     }
 
     /// Returns true if the initial snapshot reads the captured table with this qualified name.

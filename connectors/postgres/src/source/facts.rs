@@ -1,6 +1,7 @@
 //! Reads what the catalogs say about captured tables. The `checks` module draws the conclusions.
 
 use ottla_connect_api::json::Json;
+use ottla_connectors_cdc::aliases::Aliases;
 
 use super::catalog::{HAS_NO_NULLS, literal};
 use super::events::{Column, TableDefinition};
@@ -38,6 +39,8 @@ pub struct TableFacts {
     pub leaves: Vec<Leaf>,
     /// The schemas and names of the tables that inherit from this one. Partitions are leaves instead.
     pub children: Vec<(String, String)>,
+    /// The other names under which filters and masks match the columns. The lineage provides them.
+    pub aliases: Aliases,
 }
 
 /// A table that stores rows: the captured table itself, or one of its partitions.
@@ -138,6 +141,7 @@ fn parse_table(row: &Row) -> Option<TableFacts> {
         omits_deletes: flag(table, "omits_deletes"),
         leaves: leaves.map(parse_leaf).collect::<Option<_>>()?,
         children: items(table, "children").iter().map(parse_child).collect::<Option<_>>()?,
+        aliases: Aliases::default(),
     })
 }
 
@@ -168,16 +172,18 @@ fn key_columns(key: &Json) -> Vec<String> {
     items(key, "columns").iter().filter_map(Json::as_str).map(str::to_owned).collect()
 }
 
-fn text(object: &Json, name: &str) -> Option<String> {
+/// Returns a string member of an object.
+pub fn text(object: &Json, name: &str) -> Option<String> {
     object.get(name)?.as_str().map(str::to_owned)
 }
 
-fn flag(object: &Json, name: &str) -> bool {
+/// Returns true if a member of an object is true.
+pub fn flag(object: &Json, name: &str) -> bool {
     matches!(object.get(name), Some(Json::Boolean(true)))
 }
 
 /// Returns the elements of an aggregate, which is null if there are none.
-fn items<'a>(object: &'a Json, name: &str) -> &'a [Json] {
+pub fn items<'a>(object: &'a Json, name: &str) -> &'a [Json] {
     match object.get(name) {
         Some(Json::Array(items)) => items,
         _ => &[],

@@ -15,9 +15,11 @@ SELECT json_build_object(
       'modifier', a.atttypmod,
       'required', {HAS_NO_NULLS},
       'default', CASE WHEN generation = '' THEN pg_get_expr(d.adbin, 0) END,
-      -- Since PostgreSQL 18, a publication can include stored generated columns.
+      -- Since PostgreSQL 18, a publication can include stored generated columns. One that the
+      -- connector is about to create does.
       'generated', generation <> ''
-        AND NOT coalesce(is_listed, to_jsonb(p) ->> 'pubgencols' = generation, false),
+        AND NOT coalesce(is_listed, to_jsonb(p) ->> 'pubgencols' = generation,
+          generation = 's' AND current_setting('server_version_num')::int >= 180000),
       'unpublished', NOT is_listed,
       'unreadable', NOT (has_schema_privilege(n.oid, 'USAGE')
         AND has_column_privilege(c.oid, a.attnum, 'SELECT'))

@@ -118,7 +118,7 @@ pub fn value(name: &str, schema: &Arc<Schema>, text: &str) -> Option<Value> {
         _ => {}
     }
     let mut points: Vec<(f64, f64)> =
-        numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
+        numbers.as_chunks::<2>().0.iter().map(|[x, y]| (*x, *y)).collect();
     let mut extensions = vec![("type", name)];
     let kind = match name {
         "box" => {
@@ -200,8 +200,9 @@ fn points(binary: &[u8]) -> Option<Vec<String>> {
         let bytes = bytes.try_into().ok()?;
         Some(if order == 0 { f64::from_be_bytes(bytes) } else { f64::from_le_bytes(bytes) })
     };
-    let point = |pair: &[u8]| Some(format!("({},{})", number(&pair[..8])?, number(&pair[8..])?));
-    binary.get(from..)?.chunks_exact(16).map(point).collect()
+    let point =
+        |pair: &[u8; 16]| Some(format!("({},{})", number(&pair[..8])?, number(&pair[8..])?));
+    binary.get(from..)?.as_chunks::<16>().0.iter().map(point).collect()
 }
 
 #[cfg(test)]

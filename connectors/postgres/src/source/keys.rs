@@ -253,7 +253,8 @@ pub fn definition() -> ConfigDef {
         low(
             "unavailable.value.placeholder",
             ConfigType::String,
-            "Placeholder for a large (TOAST) value that an update did not change.",
+            "Placeholder for a large (TOAST) value that an update did not change, if its row \
+             is gone when the connector looks it up.",
         )
         .or(PLACEHOLDER),
         low(

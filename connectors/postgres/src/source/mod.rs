@@ -14,7 +14,9 @@ mod facts;
 #[cfg(test)]
 mod fixtures;
 pub mod geometry;
+mod inventory;
 mod keys;
+mod lineage;
 mod monitor;
 pub(crate) mod pgoutput;
 mod position;
@@ -22,13 +24,16 @@ mod preparation;
 mod publication;
 mod publishing;
 mod reader;
+mod relations;
 mod restore;
 mod rows;
 mod snapshot;
 mod streamed;
 mod survey;
 mod timeline;
+mod toast;
 pub mod types;
+mod unlogged;
 pub mod vectors;
 mod writability;
 
@@ -38,15 +43,16 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
     SourceRecord, SourceTask,
 };
-use ottla_connectors_cdc::signals::TableLists;
+use ottla_connectors_cdc::signals::{self, TableLists};
 use ottla_connectors_common::descriptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use self::chunks::Signals;
-use self::config::SourceConfig;
+use self::config::{SnapshotMode, SourceConfig};
 use self::position::Position;
 use self::reader::{Batch, Reader};
+use self::unlogged::Tracking;
 
 /// Maximum number of batches queued for the worker.
 const BATCHES_MAX: usize = 2;
@@ -89,11 +95,16 @@ impl SourceConnector for PostgresSource {
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
-            let config = SourceConfig::new(config)?;
+            let mut config = SourceConfig::new(config)?;
             let partition = config.cdc.partition();
             let offset = offsets.offset(&partition);
             let position = offset.as_ref().and_then(Position::from_json);
-            let signals = Signals::start(&config.cdc, offset.as_ref())?;
+            config.cdc.keys.resume(offset.as_ref().filter(|_| position.is_some()));
+            let key_format = config.cdc.keys.offset_field();
+            let mut signals = Signals::start(&config.cdc, offset.as_ref())?;
+            if config.snapshot_mode == SnapshotMode::NoData {
+                signals.cancel_refreshes();
+            }
             let lists = signals.lists();
             let (committed, commits) = watch::channel(position.clone());
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
@@ -106,6 +117,7 @@ impl SourceConnector for PostgresSource {
                 batches,
                 pending_offset,
                 lists,
+                key_format,
                 committed,
                 _background: background,
             }) as Box<dyn SourceTask>)
@@ -118,10 +130,13 @@ impl SourceConnector for PostgresSource {
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
         Box::pin(async move {
-            let config = SourceConfig::new(config)?;
+            let mut config = SourceConfig::new(config)?;
             let offset = offsets.offset(&config.cdc.partition());
             let position = offset.as_ref().and_then(Position::from_json);
-            let problems = preparation::preflight(&config, position.as_ref()).await?.into_iter();
+            config.cdc.keys.resume(offset.as_ref().filter(|_| position.is_some()));
+            let tracking = Tracking::resume(offset.as_ref().and_then(signals::inventory_of));
+            let problems = preparation::preflight(&config, position.as_ref(), tracking.lineage);
+            let problems = problems.await?.into_iter();
             Ok(problems.map(|problem| (problem.setting.to_owned(), problem.message)).collect())
         })
     }
@@ -145,6 +160,8 @@ struct PostgresTask {
     /// Offset reached after the last records were returned.
     pending_offset: Option<Json>,
     lists: TableLists,
+    /// The field that records the format of the keys in each offset.
+    key_format: Option<(String, Json)>,
     committed: watch::Sender<Option<Position>>,
     /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
@@ -170,7 +187,11 @@ impl SourceTask for PostgresTask {
     }
 
     fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
-        (partition, position::bind_witness(self.lists.expand_offset(offset)))
+        let mut offset = position::bind_witness(self.lists.expand_offset(offset));
+        if let Json::Object(members) = &mut offset {
+            members.extend(self.key_format.clone());
+        }
+        (partition, offset)
     }
 
     fn acknowledged(

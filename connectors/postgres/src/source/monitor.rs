@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::checks::Stage;
 use super::config::SourceConfig;
 use super::survey::{Findings, Survey};
+use super::unlogged::Tracking;
 use crate::connection::Connection;
 use crate::error::PgError;
 
@@ -53,6 +54,7 @@ impl Monitor {
         &mut self,
         queries: &mut Connection,
         config: &SourceConfig,
+        tracking: &mut Tracking,
     ) -> Result<(), PgError> {
         let started_at = Instant::now();
         if self.next_check.is_some_and(|time| started_at < time) {
@@ -60,10 +62,11 @@ impl Monitor {
         }
         // Some server versions lock the tables of a publication to list them.
         queries.query("BEGIN READ ONLY; SET LOCAL lock_timeout = '100 ms'").await?;
-        match Survey::read(queries, config).await {
+        match Survey::read(queries, config, &mut tracking.lineage).await {
             Ok(survey) => {
                 let Findings { problems, warnings } = survey.check(config, Stage::Streaming);
                 self.replace(problems.into_iter().map(|problem| problem.message).chain(warnings));
+                tracking.observe(survey.observation);
             }
             Err(error @ PgError::Server { .. }) => {
                 self.add([format!("cannot check the captured tables: {error}")]);

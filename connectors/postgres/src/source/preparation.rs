@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::catalog::{self, Slot};
 use super::checks::{Problem, Stage};
 use super::config::{SnapshotMode, SourceConfig};
+use super::lineage::Lineage;
 use super::position::{Position, Snapshot, record_boundary};
 use super::reader::{Reader, connect};
 use super::restore;
@@ -34,11 +35,16 @@ pub struct SlotInUse {
 pub async fn preflight(
     config: &SourceConfig,
     position: Option<&Position>,
+    mut lineage: Lineage,
 ) -> Result<Vec<Problem>, ConnectError> {
     let mut queries = connect(config).await?;
-    let survey = Survey::read(&mut queries, config).await.map_err(failed(SURVEY_ACTION))?;
+    let survey =
+        Survey::read(&mut queries, config, &mut lineage).await.map_err(failed(SURVEY_ACTION))?;
     let stage = stage(config, position, false);
     let mut problems = survey.check(config, stage).problems;
+    if position.is_none() {
+        problems.extend(survey.listed_unlogged(config));
+    }
     if config.streams() {
         let slot = catalog::slot(&mut queries, &config.slot).await;
         let slot = slot.map_err(failed("cannot read the slot"))?;
@@ -91,20 +97,26 @@ impl Reader {
                 .map_err(failed("cannot change the publication"))?;
         }
         self.types = survey.types;
+        self.tracking.observe(survey.observation);
         Ok(())
     }
 
     /// Reads and checks the database, and adopts its captured tables.
     async fn survey(&mut self, queries: &mut Connection) -> Result<Survey, ConnectError> {
-        let survey = Survey::read(queries, &self.config).await.map_err(failed(SURVEY_ACTION))?;
+        let survey = Survey::read(queries, &self.config, &mut self.tracking.lineage).await;
+        let survey = survey.map_err(failed(SURVEY_ACTION))?;
         let stage = stage(&self.config, self.position.as_ref(), self.has_snapshot);
-        let Findings { problems, warnings } = survey.check(&self.config, stage);
+        let Findings { mut problems, warnings } = survey.check(&self.config, stage);
+        if self.position.is_none() {
+            problems.extend(survey.listed_unlogged(&self.config));
+        }
         self.monitor.replace(warnings);
         if let Some(problem) = problems.into_iter().next() {
             return Err(problem.into());
         }
         self.via_partition_root = survey.via_partition_root;
         self.tables = survey.captured.clone()?;
+        self.start_tracking(&survey.observation, stage == Stage::Restart);
         Ok(survey)
     }
 
@@ -198,11 +210,7 @@ impl Reader {
     /// Prepares for a new snapshot after a gap, if the snapshot mode allows it.
     fn abandon_offset(&mut self, reason: &str) -> Result<(), Problem> {
         check_recovery(reason, &self.config)?;
-        let message = format!(
-            "{reason}; taking a new snapshot of all tables. Rows that no longer exist may remain \
-             in the topics"
-        );
-        warnings::warn("gap", message);
+        warnings::warn("gap", format!("{reason}; taking a new snapshot of all tables"));
         self.abandoned = self.committed.borrow().clone();
         Ok(())
     }
@@ -272,6 +280,16 @@ fn slot_without_gap(
     let mut hint = String::new();
     let loss = match slot {
         None => "is gone".to_owned(),
+        Some(slot) if slot.invalidation == "idle_timeout" => {
+            "was unused for longer than idle_replication_slot_timeout".to_owned()
+        }
+        Some(slot) if slot.invalidation == "wal_level_insufficient" => {
+            "was invalidated because the primary does not have wal_level=logical".to_owned()
+        }
+        Some(slot) if slot.invalidation == "rows_removed" => {
+            hint = ". Set hot_standby_feedback=on and primary_slot_name on the standby".to_owned();
+            "was invalidated by a vacuum on the primary".to_owned()
+        }
         Some(slot) if slot.is_lost => {
             hint = ". On a standby, this also happens without hot_standby_feedback=on".to_owned();
             "has fallen too far behind: the server has removed the log that it needs".to_owned()

@@ -19,7 +19,7 @@ impl Reader {
         queries: &mut Connection,
         survey: &Survey,
     ) -> Result<bool, ConnectError> {
-        match &survey.publication {
+        match survey.publication() {
             None => self.create_publication(queries, survey).await.map(|()| true),
             Some(publication) if self.config.publication_mode == PublicationMode::Filtered => {
                 let missing = publication.missing_tables(&self.tables);
@@ -41,7 +41,7 @@ impl Reader {
             |table: &&ListedTable| self.config.cdc.signals.is_table(&table.schema, &table.name);
         if is_filtered
             && let Some(table) = survey.all.iter().find(is_signal_table)
-            && survey.publication.as_ref().is_none_or(|publication| !publication.contains(table))
+            && survey.publication().is_none_or(|publication| !publication.contains(table))
             && let Err(error) = queries.query(&survey::add_table(table, &self.config)).await
         {
             let error = error.into_connect("cannot publish the signaling table");
@@ -72,15 +72,8 @@ impl Reader {
         if self.via_partition_root {
             options.push("publish_via_partition_root = true");
         }
-        // Events gain the generated columns only if a table would otherwise reject updates.
-        let is_published = |table: &ListedTable| match self.config.publication_mode {
-            PublicationMode::AllTables => true,
-            _ => self
-                .tables
-                .iter()
-                .any(|own| own == table || table.root.as_ref().is_some_and(|root| own.is(root))),
-        };
-        if survey.unwritable.with_stored_column.iter().any(is_published) {
+        let version = catalog::version(queries).await;
+        if version.map_err(failed("cannot read the server's settings"))? >= 180_000 {
             options.push("publish_generated_columns = stored");
         }
         let mut sql = format!("CREATE PUBLICATION {}{tables}", identifier(name));
@@ -114,13 +107,6 @@ impl Reader {
         let names = missing.iter().map(ListedTable::full_name).collect::<Vec<_>>().join(", ");
         let action = format!("cannot add {names} to publication {name}");
         queries.query(&sql).await.map_err(failed(&action))?;
-        if self.position.is_some() {
-            let message = format!(
-                "changes to {names} are captured from now on; hint: to capture the existing rows, \
-                 send an execute-snapshot signal (signal.data.collection)"
-            );
-            warnings::warn(&message, &message);
-        }
         Ok(())
     }
 
@@ -152,7 +138,7 @@ impl Reader {
         warnings::resolve(SUBJECT);
         let config = &self.config;
         let is_filtered = config.publication_mode == PublicationMode::Filtered;
-        let Some(publication) = survey.publication.as_ref().filter(|_| is_filtered) else {
+        let Some(publication) = survey.publication().filter(|_| is_filtered) else {
             return Ok(());
         };
         let surplus = publication.surplus_tables(&survey.all, |table| {

@@ -20,6 +20,7 @@ use super::preparation::SlotInUse;
 use super::publication::ListedTable;
 use super::rows::Table;
 use super::types::PgTypes;
+use super::unlogged::Tracking;
 use crate::connection::{Connection, Purpose};
 use crate::error::failed;
 
@@ -61,6 +62,7 @@ pub struct Reader {
     pub(super) signals: Signals,
     pub(super) chunks: Chunks,
     pub(super) monitor: Monitor,
+    pub(super) tracking: Tracking,
 }
 
 impl Reader {
@@ -87,6 +89,7 @@ impl Reader {
             via_partition_root: false,
             tables: Vec::new(),
             busy: None,
+            tracking: Tracking::resume(signals.inventory()),
             signals,
             chunks: Chunks::default(),
             monitor: Monitor::default(),
@@ -154,12 +157,17 @@ impl Reader {
         }
     }
 
-    /// Sends the current position without a record.
-    pub(super) async fn send_offset(&mut self) {
-        let offset = self.position.as_ref().map(|position| self.signals.stamp(position.to_json()));
+    /// Sends the last batch of a snapshot, with an offset that says that the snapshot is complete.
+    pub(super) async fn end_snapshot(&mut self) {
+        let is_due = self.recorded.is_some() && self.recorded != self.position;
+        let Some(position) = self.position.as_ref().filter(|_| is_due) else {
+            return self.send_batch().await;
+        };
+        let pending_offset = Some(self.signals.stamp(position.to_json()));
         self.recorded.clone_from(&self.position);
+        let batch = Batch { records: std::mem::take(&mut self.batch), pending_offset };
         // The task may already have stopped.
-        let _ = self.out.send(Ok(Batch { records: Vec::new(), pending_offset: offset })).await;
+        let _ = self.out.send(Ok(batch)).await;
     }
 
     /// Checks a table, reports its warnings, and returns its event builder.

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_cdc::aliases::Aliases;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
 use ottla_connectors_common::tolerance::Tolerance;
@@ -55,10 +54,10 @@ impl Table {
         config: &SourceConfig,
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, columns, .. } = &facts.definition;
-        let aliases = Aliases::default();
+        let aliases = &facts.aliases;
         let (included, excluded): (Vec<_>, Vec<_>) =
             columns.iter().enumerate().partition(|(_, column)| {
-                config.cdc.filter.has_column(schema, name, &column.name, &aliases)
+                config.cdc.filter.has_column(schema, name, &column.name, aliases)
             });
         let key_only = excluded.into_iter().filter(|(_, column)| key.contains(&column.name));
         let mut columns = Vec::new();
@@ -90,7 +89,7 @@ impl Table {
             });
         }
         let source = Arc::new(source_schema());
-        let events = TableEvents::new(&config.cdc, schema, name, &aliases, described, key, source)?
+        let events = TableEvents::new(&config.cdc, schema, name, aliases, described, key, source)?
             .with_skipped_events(&config.cdc);
         let lacks_key = columns.iter().any(|column| column.is_key && !column.is_in_identity);
         Ok(Table {
@@ -106,6 +105,14 @@ impl Table {
     /// Returns true if events need the column's values.
     pub fn has_column(&self, name: &str) -> bool {
         self.columns.iter().any(|column| column.name == name)
+    }
+
+    /// Returns the old row of a delete for which the server has sent no values.
+    pub fn deleted_row(&self) -> Vec<Value> {
+        let value = |column: &ReadColumn| {
+            if column.is_required { column.kind.filler() } else { Value::Null }
+        };
+        self.columns.iter().map(value).collect()
     }
 
     /// Returns true if the server has sent an old and a new key that differ.

@@ -8,6 +8,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
+use ottla_connectors_cdc::removals::Scope;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::catalog::{self, Slot, identifier, literal};
@@ -32,6 +33,8 @@ const LOCK_ATTEMPT_MS: u64 = 400;
 const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a snapshot may wait for its slot or for the worker without a warning.
 const WARNING_DELAY: Duration = Duration::from_secs(10);
+/// Maximum number of table names in one batch of removals.
+const LISTED_TABLES_MAX: usize = 100_000;
 /// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
 /// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
@@ -62,6 +65,8 @@ impl Reader {
             timeline: timeline::current(queries).await?,
             ..Position::default()
         };
+        // The topics may have rows from an earlier attempt or from before a gap, even without an offset.
+        let mut replaces = self.config.cdc.derives_deletes;
         let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
         if mode == SnapshotMode::InitialOnly {
             let lsn = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
@@ -110,6 +115,7 @@ impl Reader {
             // The snapshot does not cover rows that were emitted earlier and have since been
             // deleted. Those deletes must still be streamed.
             if let (Some(slot), Some(before)) = (known, &self.position) {
+                replaces &= before.snapshot == Some(Snapshot::Running);
                 let from = slot.confirmed.max(before.start());
                 if from < position.lsn {
                     position.snapshot_lsn = Some(position.lsn);
@@ -133,19 +139,16 @@ impl Reader {
             let names: Vec<_> = self.tables.iter().map(ListedTable::full_name).collect();
             self.config.cdc.check_selects(&names);
             self.lock(queries).await?;
+            self.track_snapshot(queries).await.map_err(failed(action))?;
             let at = position.snapshot_lsn.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
             self.position = Some(position.clone());
-            let copied = self.snapshot_tables(queries, &position).await;
+            let copied = self.snapshot_tables(queries, &position, replaces).await;
             self.snapshot_failures.check(copied)?;
         }
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
-        self.send_batch().await;
-        // If the last row was skipped, no record says that the snapshot is complete.
-        if self.recorded.is_some() && self.recorded != self.position {
-            self.send_offset().await;
-        }
+        self.end_snapshot().await;
         tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
         Ok(())
     }
@@ -227,10 +230,12 @@ impl Reader {
         Ok(Some(slot))
     }
 
+    /// Emits all rows. With `replaces`, the rows that only the topics have are then deleted.
     async fn snapshot_tables(
         &mut self,
         queries: &mut Connection,
         position: &Position,
+        replaces: bool,
     ) -> Result<(), ConnectError> {
         let action = "cannot read the definitions of the tables";
         let listed = self.tables.clone();
@@ -239,8 +244,13 @@ impl Reader {
             .map_err(failed(action))?;
         self.types = catalog::types(queries).await.map_err(failed(action))?;
         let mut tables = Vec::new();
-        for facts in facts {
+        for mut facts in facts {
+            let definition = &facts.definition;
+            facts.aliases = self.tracking.lineage.aliases_of(&definition.schema, &definition.name);
             tables.push((self.events_of(&facts, Stage::Snapshot)?, facts));
+        }
+        if replaces {
+            self.add_snapshot_removals(&tables, Scope::Mark, position).await;
         }
         let mut waiting: Option<PendingRow> = None;
         for (table, listed) in listed.iter().enumerate() {
@@ -289,9 +299,44 @@ impl Reader {
             }
             queries.query("CLOSE ottla_copy").await.map_err(read_error())?;
         }
-        match waiting {
-            Some(last) => self.add_row(&mut tables, last, true, true, position),
-            None => Ok(()),
+        if let Some(last) = waiting {
+            // The snapshot is not complete until its deletes are.
+            let snapshot = Some(if replaces { Snapshot::Running } else { Snapshot::Done });
+            self.add_row(
+                &mut tables,
+                last,
+                true,
+                true,
+                &Position { snapshot, ..position.clone() },
+            )?;
+        }
+        if replaces {
+            self.add_snapshot_removals(&tables, Scope::Unrefreshed, position).await;
+        }
+        Ok(())
+    }
+
+    /// Adds a request for each table that has a key and is read in full.
+    async fn add_snapshot_removals(
+        &mut self,
+        tables: &[(Table, TableFacts)],
+        scope: Scope,
+        position: &Position,
+    ) {
+        let lsn = position.snapshot_lsn.unwrap_or(position.lsn);
+        for (table, _) in tables {
+            let name = format!("{}.{}", table.events.schema, table.events.name);
+            if table.events.key_columns().is_empty() || self.config.cdc.selects.contains_key(&name)
+            {
+                continue;
+            }
+            let records =
+                self.removal(table, scope, &self.source_between_transactions(lsn, "false"));
+            self.add(records, position.clone());
+            // Each request lists all tables.
+            if self.batch.len() * tables.len() > LISTED_TABLES_MAX {
+                self.send_batch().await;
+            }
         }
     }
 
@@ -326,8 +371,7 @@ impl Reader {
             snapshot: marker,
         };
         let records = table.records(Operation::Read, None, Some(&cells), &source, now_ns())?;
-        let snapshot = if is_last { Snapshot::Done } else { Snapshot::Running };
-        self.add(records, Position { snapshot: Some(snapshot), ..position.clone() });
+        self.add(records, position.clone());
         Ok(())
     }
 }

@@ -4,7 +4,6 @@ use ottla_connect_api::ConnectError;
 
 use super::catalog::{self, identifier, literal};
 use super::checks::Stage;
-use super::commits::Commits;
 use super::definition;
 use super::facts::{self, TableFacts};
 use super::pgoutput::{Cell, Identity, Relation};
@@ -19,7 +18,7 @@ use crate::error::{PgError, failed};
 pub struct StreamedTable {
     pub table: Option<Table>,
     /// The facts that `table` was built from.
-    facts: TableFacts,
+    pub facts: TableFacts,
     /// Schema and name.
     pub full_name: (String, String),
     pub names: Vec<String>,
@@ -32,6 +31,12 @@ impl StreamedTable {
     /// stream does not announce the replica identities of a root table's partitions.
     pub fn has_whole_old_rows(&self) -> bool {
         !self.facts.is_partitioned && !self.identity.contains(&false)
+    }
+
+    /// Returns the names of the replica identity's columns.
+    pub fn identity_columns(&self) -> Vec<String> {
+        let columns = self.names.iter().zip(&self.identity).filter(|(_, is_key)| **is_key);
+        columns.map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -69,7 +74,17 @@ impl Reader {
             self.config.cdc.naming.check_topics(self.tables.iter().map(ListedTable::names))?;
         }
         let now = current_facts(queries, &self.config.publication, &relation).await;
+        let id = relation.id;
         streamed.facts = definition::at_change(relation, now.map_err(read_error())?);
+        let lineage = &mut self.tracking.lineage;
+        let condition = format!("c.oid = {id}");
+        lineage.refresh(queries, &condition, &self.config).await.map_err(read_error())?;
+        if let Some(problem) = &lineage.problem {
+            return Err(problem.clone().into());
+        }
+        let names: Vec<&str> = streamed.names.iter().map(String::as_str).collect();
+        self.track_announced(&streamed.full_name, id, &names);
+        streamed.facts.aliases = self.tracking.lineage.aliases(id, &names);
         streamed.table = Some(self.events_of(&streamed.facts, Stage::Streaming)?);
         Ok(streamed)
     }
@@ -149,67 +164,4 @@ pub async fn is_deleted(
         Err(PgError::Server { .. }) => Ok(false),
         Err(error) => Err(failed("cannot check whether a row was deleted")(error)),
     }
-}
-
-/// Fetches the unchanged TOAST values of a row whose key changed. The server does not send them,
-/// and no earlier event has them under the new key. The values may reflect a later change, whose
-/// event will follow.
-pub async fn fetch_toast_values(
-    queries: &mut Connection,
-    commits: &mut Commits,
-    table: Option<&StreamedTable>,
-    old: &[Cell],
-    new: &mut [Cell],
-) -> Result<(), ConnectError> {
-    let Some(StreamedTable { table: Some(table), full_name, names, identity, .. }) = table else {
-        return Ok(());
-    };
-    let is_known = |index: usize| matches!(old.get(index), Some(Cell::Text(_)));
-    let missing: Vec<usize> = (0..new.len())
-        .filter(|index| new[*index] == Cell::Unchanged && !is_known(*index))
-        .filter(|index| table.has_column(&names[*index]))
-        .collect();
-    let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key).map(
-        |((_, name), cell)| match cell {
-            Cell::Text(text) => Some(format!("{} = {}", identifier(name), literal(text))),
-            _ => None,
-        },
-    );
-    let Some(condition) = condition.collect::<Option<Vec<_>>>().filter(|_| !missing.is_empty())
-    else {
-        return Ok(());
-    };
-    let read_error = || failed("cannot read the unchanged values of a row");
-    commits.wait_until_visible(queries).await?;
-    // Query each column separately, because some may have since been dropped.
-    for index in missing {
-        let sql = format!(
-            "SELECT {} FROM {}.{} WHERE {}",
-            identifier(&names[index]),
-            identifier(&full_name.0),
-            identifier(&full_name.1),
-            condition.join(" AND ")
-        );
-        match queries.query(&sql).await {
-            Ok(rows) => {
-                if let Some(value) = rows.into_iter().next().and_then(|row| row.into_iter().next())
-                {
-                    new[index] = value.map_or(Cell::Null, Cell::Text);
-                }
-            }
-            // The table or the column was dropped.
-            Err(error) if matches!(error.code(), "42P01" | "42703") => {}
-            Err(error @ PgError::Server { .. }) => {
-                let column = format!("{}.{}.{}", full_name.0, full_name.1, names[index]);
-                let message = format!(
-                    "a row whose key changed lacks its large value of {column}, which cannot be \
-                     read (SQLSTATE {}); hint: give the table REPLICA IDENTITY FULL",
-                    error.code()
-                );
-                ottla_connect_warnings::skipped(&column, message);
-            }
-            Err(error) => return Err(read_error()(error)),
-        }
-    }
-    Ok(())
 }

@@ -8,8 +8,10 @@ use super::checks::{self, Problem, Stage, TABLES_SETTING};
 use super::commits::may_wait_for_connector;
 use super::config::{PublicationMode, SourceConfig};
 use super::facts::{self, TableFacts};
+use super::lineage::Lineage;
 use super::publication::{self, ListedTable, Publication};
 use super::types::PgTypes;
+use super::unlogged::Observation;
 use super::writability::Unwritable;
 use crate::connection::Connection;
 use crate::error::PgError;
@@ -27,8 +29,10 @@ pub struct Survey {
     /// All logged tables.
     pub all: Vec<ListedTable>,
     unlogged: Vec<ListedTable>,
-    pub publication: Option<Publication>,
-    pub unwritable: Unwritable,
+    pub observation: Observation,
+    /// A pattern that fails to hide its column.
+    leak: Option<Problem>,
+    unwritable: Unwritable,
     /// Whether changes to partitions are, or will be, published under the root table's name.
     pub via_partition_root: bool,
     pub captured: Result<Vec<ListedTable>, Problem>,
@@ -45,31 +49,54 @@ pub struct Findings {
 }
 
 impl Survey {
-    /// Queries the server.
-    pub async fn read(queries: &mut Connection, config: &SourceConfig) -> Result<Survey, PgError> {
+    /// Queries the server, and updates the lineage.
+    pub async fn read(
+        queries: &mut Connection,
+        config: &SourceConfig,
+        lineage: &mut Lineage,
+    ) -> Result<Survey, PgError> {
         let all = catalog::relations(queries, &TABLES).await?;
-        let publication = catalog::publication(queries, &config.publication).await?;
+        let observation = Observation::read(queries, &config.publication).await?;
+        lineage.update(&observation.relations, config);
         let is_sent = |via_partition_root| {
             publication::captured(&all, via_partition_root, |table| config.includes(table)).is_ok()
         };
-        let via_partition_root = match &publication {
+        let via_partition_root = match observation.publication() {
             Some(publication) => publication.via_partition_root,
             None => config.via_partition_root.unwrap_or_else(|| !is_sent(false) && is_sent(true)),
         };
         let captured = captured(&all, via_partition_root, config);
         let tables = captured.as_deref().unwrap_or_default();
+        let mut facts = facts::tables(queries, &config.publication, tables).await?;
+        for facts in &mut facts {
+            facts.aliases = lineage.aliases_of(&facts.definition.schema, &facts.definition.name);
+        }
         Ok(Survey {
             wal_level: catalog::value(queries, "SHOW wal_level").await?,
             hazards: if config.streams() { hazards(queries).await? } else { Vec::new() },
             unlogged: catalog::unlogged_tables(queries).await?,
-            facts: facts::tables(queries, &config.publication, tables).await?,
+            facts,
             types: catalog::types(queries).await?,
             unwritable: Unwritable::read(queries, &config.publication, &all).await?,
             all,
-            publication,
+            observation,
+            leak: lineage.problem.clone(),
             via_partition_root,
             captured,
         })
+    }
+
+    /// Returns the publication, if it exists.
+    pub fn publication(&self) -> Option<&Publication> {
+        self.observation.publication()
+    }
+
+    /// Returns a problem for each unlogged table that a new connector names. A connector that already
+    /// runs keeps capturing its other tables.
+    pub fn listed_unlogged(&self, config: &SourceConfig) -> Vec<Problem> {
+        let listed =
+            self.unlogged.iter().filter(|table| config.includes(table) && config.lists(table));
+        listed.map(|table| Problem::new(TABLES_SETTING, unlogged_message(table))).collect()
     }
 
     /// Checks the server, the publication and each captured table.
@@ -85,7 +112,7 @@ impl Survey {
         }
         findings.warnings.extend_from_slice(&self.hazards);
         self.check_filters(config, &mut findings);
-        match (&self.captured, &self.publication) {
+        match (&self.captured, self.publication()) {
             (Err(problem), _) => findings.problems.push(problem.clone()),
             _ if !config.streams() => {}
             (Ok(tables), None) => findings.problems.extend(creation_problem(tables, config)),
@@ -117,14 +144,9 @@ impl Survey {
                 known.join(", ")
             ));
         }
-        for table in self.unlogged.iter().filter(|table| config.includes(table)) {
-            findings.warnings.push(format!(
-                "{} is unlogged, so it is not captured; hint: run ALTER TABLE {} SET LOGGED, or \
-                 exclude the table",
-                table.full_name(),
-                table.to_sql()
-            ));
-        }
+        let unlogged = self.unlogged.iter().filter(|table| config.includes(table));
+        findings.warnings.extend(unlogged.map(unlogged_message));
+        findings.problems.extend(self.leak.clone());
         if let Err(error) = config.cdc.check_count(self.facts.len()) {
             findings.problems.push(Problem::new("guardrail.collections.max", error.message));
         }
@@ -137,13 +159,22 @@ impl Survey {
                 "the table {schema}.{name} of signal.data.collection does not exist"
             ));
         };
-        (!self.publication.as_ref()?.contains(table) && !will_publish(config, stage)).then(|| {
+        (!self.publication()?.contains(table) && !will_publish(config, stage)).then(|| {
             format!(
                 "the publication does not include the signaling table; hint: run {}",
                 add_table(table, config)
             )
         })
     }
+}
+
+fn unlogged_message(table: &ListedTable) -> String {
+    format!(
+        "{} is unlogged, so it is not captured; hint: run ALTER TABLE {} SET LOGGED, or exclude \
+         the table",
+        table.full_name(),
+        table.to_sql()
+    )
 }
 
 /// Returns warnings about the server's replication settings.
@@ -235,7 +266,7 @@ fn publication_warnings(
     for table in publication.missing_tables(tables) {
         warnings.push(format!(
             "publication {name} does not include {}, so its changes are not captured; hint: run \
-             {} and send an execute-snapshot signal, or exclude the table",
+             {}, or exclude the table",
             table.full_name(),
             add_table(&table, config)
         ));

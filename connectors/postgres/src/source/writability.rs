@@ -21,7 +21,7 @@ const IDENTITY_INDEX: &str = "SELECT FROM pg_index i WHERE indrelid = c.oid AND 
 pub struct Unwritable {
     without_identity: Vec<ListedTable>,
     /// Since PostgreSQL 18, the replica identity must not have an unpublished generated column.
-    pub with_stored_column: Vec<ListedTable>,
+    with_stored_column: Vec<ListedTable>,
     /// The same for a virtual generated column, which cannot be published.
     with_virtual_column: Vec<ListedTable>,
 }

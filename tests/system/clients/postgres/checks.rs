@@ -36,7 +36,7 @@ const CASES: [(&str, Option<&str>); 11] = [
         Some("row-level security"),
     ),
     ("CREATE TABLE t (a int); REVOKE ALL ON t FROM cdc", Some("permission denied for column")),
-    ("CREATE UNLOGGED TABLE t (a int)", None),
+    ("CREATE UNLOGGED TABLE t (a int)", Some("is unlogged")),
     ("CREATE TABLE t (a int); CREATE UNLOGGED TABLE t_cache (a int)", None),
     (r#"CREATE TABLE "t 1" (a int); CREATE TABLE t_1 (a int)"#, Some("would share the topic")),
 ];
@@ -78,7 +78,7 @@ async fn tables_are_checked_for_a_user_with_few_privileges() {
     // These tables are captured until a delete, or not at all, which does not stop the others.
     put(
         &worker,
-        &source("table.include.list=s2.t,s3.t,s8.t\nslot.name=warned\ntopic.prefix=warned"),
+        &source("table.include.list=s2.t,s3.t,s8.*\nslot.name=warned\ntopic.prefix=warned"),
     );
     let warnings =
         ["s2.t lacks the key column a", "s3.p lacks the key column a", "s8.t is unlogged"];

@@ -1,0 +1,367 @@
+//! Describes the captured tables, and finds the changes to their rows for which PostgreSQL logs no
+//! events. Performs no I/O.
+//!
+//! Every committed offset carries the description, so it has hashes instead of column names.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::json::Json;
+
+use super::config::SourceConfig;
+use super::lineage::Lineage;
+use super::publication::Publication;
+use super::relations::{Relations, StoredColumn, StoredTable, TableName, number};
+
+/// The captured tables, as of a point that the stream has reached.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The server's major version. `pg_upgrade` renumbers the files.
+    version: u32,
+    /// A hash of the table filters; 0 if they have changed since the tables were listed.
+    filters: u32,
+    tables: BTreeMap<TableName, Entry>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Entry {
+    id: u32,
+    state: State,
+    /// The file of each table that stores the rows, by the table's ID.
+    files: BTreeMap<u32, u32>,
+    /// The hash of each column's name, in the order of their numbers; 0 if it is not captured.
+    names: Vec<u16>,
+    /// Hashes that change when a key column, or another column, is altered.
+    key_version: u16,
+    value_version: u16,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Published,
+    /// The topic misses the table's changes.
+    Unpublished,
+    /// Only the stream has described the table so far.
+    Announced,
+}
+
+/// The states, in the order of their stored codes.
+const STATES: [State; 3] = [State::Published, State::Unpublished, State::Announced];
+
+/// What has happened to a table as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Dropped,
+    /// It had rows before its changes were captured.
+    Added,
+    /// Rows are gone, or their keys have changed.
+    Replaced,
+    /// Existing rows have new values.
+    Altered,
+}
+
+/// The changes to one table between two inventories.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Difference {
+    pub table: TableName,
+    pub change: Option<Change>,
+    /// The partitions that may have brought rows with them.
+    pub attached: Vec<u32>,
+    /// The partitions that have a new file, after a truncation or a `VACUUM FULL`. The stream
+    /// reports neither if it sends their changes under the root table's name.
+    pub refiled: Vec<u32>,
+}
+
+/// The state of the database at one moment.
+pub struct Reading<'a> {
+    pub relations: &'a Relations,
+    /// `None` until the connector has created it.
+    pub publication: Option<&'a Publication>,
+    pub via_partition_root: bool,
+    pub version: u32,
+    pub lineage: &'a Lineage,
+    pub config: &'a SourceConfig,
+}
+
+impl Inventory {
+    /// Describes the captured tables.
+    pub fn new(reading: &Reading<'_>) -> Inventory {
+        let captured = reading.relations.iter().filter(|table| reading.captures(table));
+        Inventory {
+            version: reading.version / 10_000,
+            filters: reading.filters(),
+            tables: captured.map(|table| (table.name.clone(), reading.entry(table))).collect(),
+        }
+    }
+
+    /// Reads the result of [`to_json`](Self::to_json).
+    pub fn from_json(json: &Json) -> Option<Inventory> {
+        let tables = json.get("tables")?.elements().iter().map(Entry::from_json);
+        Some(Inventory {
+            version: number(json.get("version")?)?,
+            filters: number(json.get("filters")?)?,
+            tables: tables.collect::<Option<_>>()?,
+        })
+    }
+
+    /// Serializes the inventory as the members of an object.
+    pub fn to_json(&self) -> Vec<(&'static str, Json)> {
+        let tables = self.tables.iter().map(|(name, entry)| entry.to_json(name));
+        vec![
+            ("version", i64::from(self.version).into()),
+            ("filters", i64::from(self.filters).into()),
+            ("tables", Json::Array(tables.collect())),
+        ]
+    }
+
+    /// Returns the schemas and names of the tables.
+    pub fn names(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.tables.keys().map(|(schema, name)| (schema.as_str(), name.as_str()))
+    }
+
+    /// Notes that the filters may have changed. The tables that they now exclude miss changes from
+    /// here on.
+    pub fn apply_filters(&mut self, reading: &Reading<'_>) {
+        if self.filters != reading.filters() {
+            self.filters = 0;
+            self.tables
+                .retain(|(schema, name), _| reading.config.cdc.filter.has_table(schema, name));
+        }
+    }
+
+    /// Adds the unknown tables of a snapshot, which has read their rows.
+    pub fn adopt(&mut self, snapshot: Inventory) {
+        for (name, entry) in snapshot.tables {
+            self.tables.entry(name).or_insert(entry);
+        }
+    }
+
+    /// Notes a table whose change the stream has delivered. Returns true if it was unknown.
+    pub fn announce(&mut self, name: &TableName, id: u32, columns: &[&str]) -> bool {
+        if self.tables.contains_key(name) {
+            return false;
+        }
+        let names = columns.iter().map(|column| name_hash(column)).collect();
+        self.tables
+            .insert(name.clone(), Entry { id, state: State::Announced, names, ..Entry::default() });
+        true
+    }
+
+    /// Returns the inventory for a later reading, and what has happened in between.
+    pub fn compare(&self, reading: &Reading<'_>) -> (Inventory, Vec<Difference>) {
+        let mut next = Inventory::new(reading);
+        let mut differences = Vec::new();
+        if next.version != self.version {
+            return (next, differences);
+        }
+        for (name, entry) in next.tables.iter().filter(|(_, new)| new.state == State::Published) {
+            let table = reading.relations.get(entry.id).expect("the entry describes this reading");
+            let mut difference = Difference { table: name.clone(), ..Difference::default() };
+            difference.change = match self.tables.get(name) {
+                Some(old) if old.id != entry.id => Some(Change::Replaced),
+                Some(old) if old.state == State::Unpublished => Some(Change::Added),
+                Some(old) if old.state == State::Published => {
+                    reading.compare(old, entry, table, &mut difference)
+                }
+                old => (!self.is_streamed_in_full(reading, table, old)).then_some(Change::Added),
+            };
+            differences.push(difference);
+        }
+        for (name, old) in &self.tables {
+            if reading.relations.named(name).is_some() {
+                continue;
+            }
+            if reading.relations.get(old.id).is_some() {
+                // The rows of a renamed table stay in its old topic until it is dropped or replaced.
+                next.tables
+                    .insert(name.clone(), Entry { state: State::Unpublished, ..old.clone() });
+            } else {
+                let change = Some(Change::Dropped);
+                differences.push(Difference {
+                    table: name.clone(),
+                    change,
+                    ..Difference::default()
+                });
+            }
+        }
+        differences.retain(|one| {
+            one.change.is_some() || !one.attached.is_empty() || !one.refiled.is_empty()
+        });
+        (next, differences)
+    }
+
+    /// Returns true if the stream has delivered everything that happened to a new table's rows.
+    fn is_streamed_in_full(
+        &self,
+        reading: &Reading<'_>,
+        table: &StoredTable,
+        announced: Option<&Entry>,
+    ) -> bool {
+        let is_published_from_start = reading.publication.is_some_and(|publication| {
+            publication.has_all_tables
+                || (!publication.members.contains(&table.name)
+                    && (!table.is_partition || table.was_created_attached))
+        });
+        let is_untouched = |part: &&StoredTable| {
+            (part.is_partitioned || part.file == part.id)
+                && (part.id == table.id || part.was_created_attached)
+                && !part.columns.iter().any(|column| column.is_backfilled)
+        };
+        let has_name = |hash: &u16| table.columns.iter().any(|one| name_hash(&one.name) == *hash);
+        self.filters == reading.filters()
+            && table.has_first_name
+            && is_published_from_start
+            && reading.relations.with_partitions(table).iter().all(is_untouched)
+            && announced.is_none_or(|entry| entry.names.iter().all(has_name))
+            // A detached partition got its rows under its root table's name.
+            && !self.tables.values().any(|entry| entry.files.contains_key(&table.id))
+    }
+}
+
+impl Reading<'_> {
+    fn filters(&self) -> u32 {
+        hash(self.config.table_filters.bytes().chain([u8::from(self.via_partition_root)])).max(1)
+    }
+
+    fn captures(&self, table: &StoredTable) -> bool {
+        let (schema, name) = &table.name;
+        let is_sent =
+            if self.via_partition_root { !table.is_partition } else { !table.is_partitioned };
+        let cdc = &self.config.cdc;
+        is_sent && cdc.filter.has_table(schema, name) && !cdc.signals.is_table(schema, name)
+    }
+
+    fn entry(&self, table: &StoredTable) -> Entry {
+        let (schema, name) = &table.name;
+        let cdc = &self.config.cdc;
+        let columns = table.column_names();
+        let aliases = self.lineage.aliases(table.id, &columns);
+        let is_shown =
+            |column: &StoredColumn| cdc.filter.has_column(schema, name, &column.name, &aliases);
+        let custom = cdc.keys.for_table(schema, name, columns.iter().copied()).unwrap_or_default();
+        let is_key = |column: &StoredColumn| column.is_unique || custom.contains(&column.name);
+        let mut names = vec![0; table.columns.last().map_or(0, |last| usize::from(last.number))];
+        for column in table.columns.iter().filter(|column| is_shown(column)) {
+            names[usize::from(column.number) - 1] = name_hash(&column.name);
+        }
+        // Widening an integer key changes no value, but a snapshot would add each row under a key
+        // with different bytes.
+        let version = |is_selected: &dyn Fn(&StoredColumn) -> bool| {
+            let columns =
+                table.columns.iter().filter(|one| !one.is_integer_key && is_selected(one));
+            short_hash(columns.flat_map(|column| column.version.to_le_bytes()))
+        };
+        let is_published = table.is_logged
+            && self.publication.is_none_or(|publication| {
+                publication.has_all_tables || publication.tables.contains(&table.name)
+            });
+        let parts = self.relations.with_partitions(table).into_iter();
+        Entry {
+            id: table.id,
+            state: if is_published { State::Published } else { State::Unpublished },
+            files: parts
+                .filter(|part| !part.is_partitioned)
+                .map(|part| (part.id, part.file))
+                .collect(),
+            names,
+            key_version: version(&is_key),
+            value_version: version(&|column| is_shown(column) && !is_key(column)),
+        }
+    }
+
+    /// Compares two descriptions of the same table, and adds its changed partitions to `difference`.
+    fn compare(
+        &self,
+        old: &Entry,
+        new: &Entry,
+        table: &StoredTable,
+        difference: &mut Difference,
+    ) -> Option<Change> {
+        let mut is_rewritten = false;
+        for (id, file) in &new.files {
+            let part = self.relations.get(*id)?;
+            let is_created_in_place = || {
+                let mut family = self.relations.with_ancestors(part).into_iter();
+                family.all(|one| !one.is_partition || one.was_created_attached)
+            };
+            match old.files.get(id) {
+                Some(known) if known == file => {}
+                Some(_) => {
+                    is_rewritten = true;
+                    difference.refiled.extend(table.is_partitioned.then_some(*id));
+                }
+                None if !is_created_in_place() => difference.attached.push(*id),
+                None => difference.refiled.extend((file != id).then_some(*id)),
+            }
+        }
+        let is_detached = old.files.keys().any(|id| !new.files.contains_key(id));
+        // `VACUUM FULL` alters no column, and `SET NOT NULL` writes no file.
+        if is_detached || (is_rewritten && old.key_version != new.key_version) {
+            return Some(Change::Replaced);
+        }
+        let parts = self.relations.with_partitions(table);
+        let has_unsent_values = |column: &StoredColumn| {
+            let index = usize::from(column.number) - 1;
+            let name = new.names[index];
+            let is_backfilled = |part: &&StoredTable| {
+                part.column(&column.name).is_some_and(|column| column.is_backfilled)
+            };
+            name != 0
+                && match old.names.get(index) {
+                    Some(former) => *former != name,
+                    None => old.names.contains(&name) || parts.iter().any(is_backfilled),
+                }
+        };
+        let is_converted = is_rewritten && old.value_version != new.value_version;
+        (is_converted || table.columns.iter().any(has_unsent_values)).then_some(Change::Altered)
+    }
+}
+
+impl Entry {
+    fn from_json(json: &Json) -> Option<(TableName, Entry)> {
+        let [schema, name, id, state, files, hashes] = json.elements() else { return None };
+        let hashes = hashes.as_str()?.as_bytes().chunks(4);
+        let hashes =
+            hashes.map(|digits| u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
+        let hashes: Vec<u16> = hashes.collect::<Option<_>>()?;
+        let [key_version, value_version, names @ ..] = hashes.as_slice() else { return None };
+        let files: Vec<u32> = files.elements().iter().map(number).collect::<Option<_>>()?;
+        let entry = Entry {
+            id: number(id)?,
+            state: *STATES.get(number::<usize>(state)?)?,
+            files: files.as_chunks::<2>().0.iter().map(|[id, file]| (*id, *file)).collect(),
+            names: names.to_vec(),
+            key_version: *key_version,
+            value_version: *value_version,
+        };
+        Some(((schema.as_str()?.to_owned(), name.as_str()?.to_owned()), entry))
+    }
+
+    fn to_json(&self, (schema, name): &TableName) -> Json {
+        let state = STATES.iter().position(|state| *state == self.state).expect("all are listed");
+        let files = self.files.iter().flat_map(|(id, file)| [*id, *file]);
+        let hashes = [&self.key_version, &self.value_version].into_iter().chain(&self.names);
+        Json::Array(vec![
+            schema.as_str().into(),
+            name.as_str().into(),
+            i64::from(self.id).into(),
+            (state as i64).into(),
+            Json::Array(files.map(|number| i64::from(number).into()).collect()),
+            hashes.map(|hash| format!("{hash:04x}")).collect::<Vec<_>>().concat().into(),
+        ])
+    }
+}
+
+/// FNV-1a. The hashes are stored, so the function must never change.
+fn hash(bytes: impl Iterator<Item = u8>) -> u32 {
+    bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+fn short_hash(bytes: impl Iterator<Item = u8>) -> u16 {
+    let hash = hash(bytes);
+    (hash ^ (hash >> 16)) as u16
+}
+
+fn name_hash(name: &str) -> u16 {
+    short_hash(name.bytes()).max(1)
+}

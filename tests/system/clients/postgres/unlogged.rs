@@ -1,0 +1,307 @@
+//! Tests that topics follow the changes for which PostgreSQL logs no rows, and that filters follow
+//! partitions and renames.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::admin::{Acl, AclOperation, AclPermission, PatternType, ResourceType};
+use ottla_client::{ConsumerRecord, TopicPartition};
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+
+use super::exactly_once::STREAMING_READERS;
+use super::{Database, json};
+use crate::clients::connect::{Worker, committed, wait};
+use crate::clients::node::Node;
+use crate::clients::stores::{Platform, until};
+
+const SETTINGS: &str = "status.update.interval.ms=100\nincremental.snapshot.chunk.size=2
+key.converter=JsonConverter\nkey.converter.schemas.enable=false
+value.converter=JsonConverter\nvalue.converter.schemas.enable=false";
+const UNWRAP: &str = "transforms.row.type=io.debezium.transforms.ExtractNewRecordState";
+
+struct Pipeline {
+    platform: Platform,
+    database: Database,
+}
+
+impl Pipeline {
+    fn start(database: Database, topics: &[&str], tables: &str) -> Pipeline {
+        database.query("postgres", tables);
+        Pipeline { platform: Platform::start(topics), database }
+    }
+
+    fn configure(&self, name: &str, settings: &str) {
+        let settings = format!("{SETTINGS}\nslot.name={name}\n{settings}");
+        self.platform.configure(name, &self.database.source("postgres", &settings));
+    }
+
+    fn sql(&self, statements: &str) -> String {
+        self.database.query("postgres", statements)
+    }
+
+    fn get(&self, name: &str, what: &str) -> String {
+        self.platform.worker().send("GET", &format!("/connectors/{name}/{what}"), None).1
+    }
+
+    /// Waits until replaying a topic gives the rows of a query, and returns the records.
+    fn expect_rows(&self, topic: &str, query: &str) -> Vec<ConsumerRecord> {
+        let expected = self.sql(&format!("SELECT row_to_json(r) FROM ({query}) r"));
+        let mut expected: Vec<_> = expected.lines().map(str::to_owned).collect();
+        expected.sort();
+        self.platform.read(topic, |records| !records.is_empty() && replay(records) == expected)
+    }
+
+    fn expect_copy(&self, table: &str) -> Vec<ConsumerRecord> {
+        self.expect_rows(&format!("srv.public.{table}"), &format!("TABLE {table}"))
+    }
+
+    /// Waits until the connector has acted on a check that began after this call.
+    fn wait_for_check(&self) {
+        self.sql("ALTER TABLE checks ALTER n TYPE int USING n + 1");
+        self.expect_copy("checks");
+    }
+}
+
+/// Returns the sorted rows that a consumer has after these events or flattened rows.
+fn replay(records: &[ConsumerRecord]) -> Vec<String> {
+    let mut rows = BTreeMap::new();
+    for record in records {
+        let value = record.value.as_ref().map(|bytes| Json::parse(bytes).expect("valid JSON"));
+        let value = value.map(|value| value.get("payload").cloned().unwrap_or(value));
+        match value.map(|value| value.get("after").cloned().unwrap_or(value)) {
+            None | Some(Json::Null) => rows.remove(&record.key),
+            Some(row) => rows.insert(record.key.clone(), row.to_string()),
+        };
+    }
+    let mut rows: Vec<_> = rows.into_values().collect();
+    rows.sort();
+    rows
+}
+
+fn count(records: &[ConsumerRecord], part: &str) -> usize {
+    records.iter().filter_map(ConsumerRecord::value_str).filter(|text| text.contains(part)).count()
+}
+
+#[test]
+fn topics_follow_truncations_migrations_and_partitions() {
+    let Some(database) = Database::start() else { return };
+    let topics = ["t", "p", "checks", "late", "fresh"].map(|table| format!("srv.public.{table}"));
+    let mut pipeline = Pipeline::start(
+        database,
+        &topics.each_ref().map(String::as_str),
+        "CREATE TABLE checks (id int PRIMARY KEY, n int); INSERT INTO checks VALUES (1, 0);
+        CREATE TABLE t (id int PRIMARY KEY, n int, large text); ALTER TABLE t ALTER large SET STORAGE EXTERNAL;
+        INSERT INTO t SELECT i, i, repeat('x', 5000) FROM generate_series(1, 5) i;
+        CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1), (2), (3);
+        CREATE TABLE p (id int PRIMARY KEY) PARTITION BY RANGE (id);
+        CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10); INSERT INTO p VALUES (1), (2);
+        CREATE TABLE p9 PARTITION OF p FOR VALUES FROM (90) TO (100)",
+    );
+    let tables = "table.include.list=public.t,public.p,public.checks,public.fresh";
+    pipeline.configure("source", tables);
+    pipeline.expect_copy("t");
+
+    // The row of the second update is gone when the connector looks for its large value.
+    pipeline.sql("UPDATE t SET n = 9 WHERE id < 3; DELETE FROM t WHERE id = 2");
+    pipeline.expect_copy("t");
+    pipeline.sql("TRUNCATE t; INSERT INTO t SELECT i, i, 'new' FROM generate_series(4, 8) i");
+    let records = pipeline.expect_copy("t");
+    assert_eq!(count(&records, r#""op":"d""#), 5);
+    assert_eq!(count(&records, r#""before":{"id":5,"n":null,"large":null}"#), 1);
+
+    // None of these needs a snapshot.
+    pipeline.wait_for_check();
+    pipeline.sql("VACUUM FULL t, p");
+    pipeline.wait_for_check();
+    pipeline.sql(
+        "ALTER TABLE t ALTER n SET NOT NULL; CREATE TABLE fresh (id int PRIMARY KEY);
+        CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (10) TO (20);
+        INSERT INTO fresh VALUES (1); INSERT INTO p VALUES (11)",
+    );
+    pipeline.wait_for_check();
+    pipeline
+        .sql("INSERT INTO t VALUES (9, 9); INSERT INTO p VALUES (3); INSERT INTO fresh VALUES (2)");
+    for table in ["t", "p", "fresh"] {
+        assert_eq!(count(&pipeline.expect_copy(table), "incremental"), 0, "{table}");
+    }
+
+    for (table, change) in [
+        ("t", "ALTER TABLE t ALTER n TYPE int USING n * 100"),
+        ("t", "ALTER TABLE t ADD added int NOT NULL DEFAULT 7; ALTER TABLE t ALTER added DROP DEFAULT"),
+        ("t", "ALTER TABLE t RENAME n TO renamed"),
+        (
+            "t",
+            "CREATE TABLE shadow (LIKE t INCLUDING ALL); INSERT INTO shadow SELECT * FROM t WHERE id > 6;
+            DROP TABLE t; ALTER TABLE shadow RENAME TO t",
+        ),
+        (
+            "p",
+            "CREATE TABLE p3 (id int PRIMARY KEY); INSERT INTO p3 VALUES (21), (22), (23);
+            ALTER TABLE p ATTACH PARTITION p3 FOR VALUES FROM (20) TO (30)",
+        ),
+        ("p", "TRUNCATE p1; INSERT INTO p VALUES (5)"),
+        ("p", "ALTER TABLE p DETACH PARTITION p2"),
+    ] {
+        pipeline.sql(change);
+        pipeline.expect_copy(table);
+    }
+
+    pipeline.wait_for_check();
+    pipeline.configure("source", &format!("{tables},public.late"));
+    pipeline.expect_copy("late");
+    until(|| pipeline.get("source", "offsets"), |offsets| offsets.contains("late"));
+    pipeline.platform.kill_worker();
+    pipeline.sql("DROP TABLE p3, late");
+    pipeline.platform.start_worker();
+    pipeline.expect_copy("p");
+    let records = pipeline.expect_rows("srv.public.late", "SELECT WHERE false");
+    assert!(count(&records, r#""before":{"id":3}"#) > 0);
+    let status = pipeline.get("source", "status");
+    assert!(!status.contains("deletes") && !status.contains("snapshot"), "{status}");
+}
+
+#[test]
+fn deletes_spare_other_tables_in_a_shared_topic() {
+    let Some(database) = Database::start() else { return };
+    let cases = [
+        ("events", "transforms=route"),
+        ("schemas", "transforms=row,route\nkey.converter.schemas.enable=true"),
+        (
+            "headers",
+            "transforms=row,route\ntransforms.row.add.headers=table\nkey.converter=StringConverter",
+        ),
+        ("keys", "transforms=logical,row"),
+        ("alone", "transforms=row,route\ntable.include.list=public.a"),
+        ("unknown", "transforms=row,route"),
+    ];
+    let pipeline = Pipeline::start(
+        database,
+        &cases.map(|(name, _)| name),
+        "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (LIKE a INCLUDING ALL);
+        CREATE TABLE c (LIKE a INCLUDING ALL); CREATE PUBLICATION dbz_publication FOR ALL TABLES;
+        INSERT INTO a VALUES (1), (2); INSERT INTO b VALUES (3); INSERT INTO c VALUES (4)",
+    );
+    for (name, settings) in cases {
+        let transforms = format!(
+            "{UNWRAP}\ntransforms.route.type=org.apache.kafka.connect.transforms.RegexRouter
+            transforms.route.regex=.*\ntransforms.route.replacement={name}
+            transforms.logical.type=io.debezium.transforms.ByLogicalTableRouter
+            transforms.logical.topic.regex=.*\ntransforms.logical.topic.replacement={name}"
+        );
+        pipeline.configure(name, &format!("{transforms}\n{settings}"));
+    }
+    until(|| pipeline.sql(STREAMING_READERS), |readers| readers == cases.len().to_string());
+    pipeline.sql("TRUNCATE a; INSERT INTO a VALUES (5); DROP TABLE c");
+    for name in ["events", "schemas", "headers", "keys"] {
+        pipeline.expect_rows(name, "TABLE a UNION TABLE b");
+    }
+    pipeline.expect_rows("alone", "TABLE a");
+    until(
+        || pipeline.get("unknown", "status"),
+        |status| status.contains("which table they belong to"),
+    );
+    pipeline.expect_rows("unknown", "SELECT generate_series(1, 5) AS id");
+}
+
+#[test]
+fn filters_and_masks_follow_partitions_and_renames() {
+    let Some(database) = Database::start() else { return };
+    let mut pipeline = Pipeline::start(
+        database,
+        &["srv.public.pay_1", "srv.public.pay_2"],
+        "CREATE TABLE pay (id int PRIMARY KEY, card text, name text) PARTITION BY RANGE (id);
+        CREATE TABLE pay_1 PARTITION OF pay FOR VALUES FROM (0) TO (10);
+        INSERT INTO pay VALUES (1, 'secret', 'secret')",
+    );
+    let mistake = json(&pipeline.database.source("postgres", "column.exclude.list=pay_1.card"));
+    let path = "/connector-plugins/PostgresConnector/config/validate";
+    let (_, response) = pipeline.platform.worker().send("PUT", path, Some(&mistake));
+    assert!(response.contains("public.pay_1.card would be published"), "{response}");
+
+    let filters = "column.exclude.list=public.pay.card\ncolumn.mask.with.3.chars=public.pay.name";
+    pipeline.configure("source", filters);
+    pipeline.expect_rows("srv.public.pay_1", "SELECT 1 AS id, '***' AS name");
+    until(|| pipeline.get("source", "offsets"), |offsets| offsets.contains("card"));
+    pipeline.platform.kill_worker();
+    pipeline.sql(
+        "ALTER TABLE pay RENAME card TO interim; INSERT INTO pay VALUES (2, 'secret', 'secret');
+        ALTER TABLE pay RENAME interim TO number; ALTER TABLE pay RENAME name TO holder;
+        ALTER TABLE pay RENAME TO payments;
+        CREATE TABLE pay_2 PARTITION OF payments FOR VALUES FROM (10) TO (20);
+        INSERT INTO payments VALUES (3, 'secret', 'secret'), (11, 'secret', 'secret')",
+    );
+    pipeline.platform.start_worker();
+    for table in ["pay_1", "pay_2"] {
+        let rows = format!("SELECT id, '***' AS holder FROM {table}");
+        let records = pipeline.expect_rows(&format!("srv.public.{table}"), &rows);
+        assert_eq!(count(&records, "secret"), 0);
+    }
+    let status = pipeline.get("source", "status");
+    assert!(!status.contains("warnings"), "{status}");
+}
+
+#[test]
+fn a_truncation_deletes_each_row_exactly_once_and_reports_the_rest() {
+    const ROWS: usize = 12_000;
+    let Some(database) = Database::start() else { return };
+    let node = Node::start_with(&[
+        "group.min.session.timeout.ms=100",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
+    let admin = runtime.block_on(async { node.admin() });
+    let sql = |statements: &str| database.query("postgres", statements);
+    sql("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE denied (LIKE t INCLUDING ALL);
+        CREATE TABLE expired (LIKE t INCLUDING ALL);
+        INSERT INTO denied VALUES (1); INSERT INTO expired VALUES (1), (2)");
+    let start = |name: &str| {
+        let settings = [
+            "exactly.once.source.support=enabled",
+            "session.timeout.ms=2000",
+            "heartbeat.interval.ms=200",
+        ];
+        Worker::join(&node, directory.path(), name, &settings)
+    };
+    let worker = start("first");
+    let source = json(&database.source("postgres", &format!("{SETTINGS}\ntombstones.on.delete=false\n{UNWRAP}\ntransforms=row\ntransforms.row.delete.tombstone.handling.mode=rewrite")));
+    assert_eq!(worker.send("PUT", "/connectors/source/config", Some(&source)).0, 201);
+    wait(|| (sql(STREAMING_READERS) == "1").then_some(()));
+    sql(&format!(
+        "INSERT INTO t SELECT generate_series(1, {ROWS}); TRUNCATE t; INSERT INTO t VALUES (0)"
+    ));
+    let events = || runtime.block_on(committed(&node, "srv.public.t"));
+    wait(|| (events().len() >= ROWS).then_some(()));
+    drop(worker);
+    let worker = start("second");
+    let events =
+        wait(|| Some(events()).filter(|all| all.iter().any(|one| one.contains(r#""id":0"#))));
+    let deletes = events.iter().filter(|event| event.contains(r#""__deleted":"true""#));
+    assert_eq!(deletes.collect::<BTreeSet<_>>().len(), ROWS);
+    assert_eq!(events.len(), 2 * ROWS + 1);
+
+    let write_only = Acl {
+        resource: ResourceType::Topic,
+        name: "srv.public.denied".into(),
+        pattern: PatternType::Literal,
+        principal: "User:ANONYMOUS".into(),
+        host: "*".into(),
+        operation: AclOperation::Write,
+        permission: AclPermission::Allow,
+    };
+    runtime.block_on(async {
+        admin.create_acls(&[write_only]).await.expect("the server responds");
+        let first = (TopicPartition::new("srv.public.expired", 0), 1);
+        admin.delete_records(&[first]).await.expect("the server responds");
+    });
+    sql("TRUNCATE denied, expired");
+    let status = until(
+        || worker.send("GET", "/connectors/source/status", None).1,
+        |status| {
+            status.contains("may not read the topic") && status.contains("retention has removed")
+        },
+    );
+    assert!(!status.contains("FAILED"), "{status}");
+    worker.stop();
+}
