@@ -13,6 +13,7 @@ mod legacy;
 mod placement;
 mod plan;
 mod protobuf;
+mod source_table;
 
 use std::collections::HashMap;
 
@@ -22,13 +23,14 @@ use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry::schema::avro::binary::TopLevelBytes;
 
-use self::decoder::Decoders;
+use self::decoder::{Change, Decoders};
 use self::error::RowError;
 pub use self::error::SchemaError;
 pub use self::layout::{Columns, ERROR, KAFKA, initial_schema};
 use self::layout::{Layout, error_field, value_field};
 pub use self::legacy::{LAST_LEGACY_ID, LEGACY_AVRO_BYTES, has_legacy_avro_bytes, last_legacy_id};
 pub use self::placement::Placement;
+pub use self::source_table::SourceTable;
 use crate::record::{Mode, Record, Source, WriteMode};
 
 /// Maximum number of cached schemas. The cache is cleared when it is full.
@@ -39,10 +41,12 @@ const SCHEMAS_MAX: usize = 1000;
 pub enum RecordEffect {
     /// A row with a value for each current column.
     Row(Vec<Value>),
-    /// The row for a record that cannot be decoded, and the error.
-    Bad(Vec<Value>, String),
+    /// The row for a record that cannot be decoded, which contains the error.
+    Bad(Vec<Value>),
     /// Deletes the row with the record's key.
     Deletion,
+    /// Deletes all earlier rows.
+    Truncation,
 }
 
 /// Converts a topic's records to rows.
@@ -50,6 +54,7 @@ pub enum RecordEffect {
 pub struct RowConverter {
     pub columns: Columns,
     pub has_legacy_avro_bytes: bool,
+    pub source_table: SourceTable,
     mode: Mode,
     write_mode: WriteMode,
     schemas: HashMap<SchemaId, Result<Decoders, String>>,
@@ -59,10 +64,16 @@ pub struct RowConverter {
 }
 
 impl RowConverter {
-    pub fn new(columns: Columns, source: &Source, has_legacy_avro_bytes: bool) -> Self {
+    pub fn new(
+        columns: Columns,
+        source: &Source,
+        has_legacy_avro_bytes: bool,
+        source_table: SourceTable,
+    ) -> Self {
         Self {
             columns,
             has_legacy_avro_bytes,
+            source_table,
             mode: source.mode,
             write_mode: source.write_mode,
             schemas: HashMap::new(),
@@ -107,9 +118,8 @@ impl RowConverter {
             ));
         }
         self.decode(record).unwrap_or_else(|error| {
-            let reason = error.to_string();
-            let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
-            RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)), reason)
+            let error = Value::Struct(vec![Value::String(error.to_string()), bytes()]);
+            RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)))
         })
     }
 
@@ -122,13 +132,15 @@ impl RowConverter {
             None => return Err(with_schema_id(RowError::NotLookedUp)),
         };
         let top_level_bytes = TopLevelBytes::from_legacy(self.has_legacy_avro_bytes);
-        let decoded = decoders.decode(framed, &self.columns, top_level_bytes);
+        let decoded =
+            decoders.decode(framed, &self.columns, top_level_bytes, &mut self.source_table);
         match decoded.map_err(with_schema_id)? {
-            Some((layout, values)) => {
+            Change::Row((layout, values)) => {
                 self.columns.row(layout, record, values).map(RecordEffect::Row)
             }
-            None if record.key.is_some() => Ok(RecordEffect::Deletion),
-            None => Err(RowError::DeletionWithoutKey),
+            Change::Deletion if record.key.is_some() => Ok(RecordEffect::Deletion),
+            Change::Deletion => Err(RowError::DeletionWithoutKey),
+            Change::Truncation => Ok(RecordEffect::Truncation),
         }
     }
 }

@@ -100,7 +100,7 @@ fn placement_by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {
         let index = fields.iter().position(|field| Some(field.id) == stored.id)?;
         Some((index, placement(stored, &fields[index].kind)))
     });
-    Placement::Struct { width: fields.len(), positions: indexes.collect() }
+    Placement::Struct { width: fields.len(), positions: indexes.collect(), copies: Vec::new() }
 }
 
 fn placement(stored: &parquet::Field, kind: &Type) -> Placement {

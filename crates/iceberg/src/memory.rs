@@ -67,7 +67,7 @@ impl Reservation {
     pub fn try_grow(&mut self, bytes: usize) -> bool {
         let grow = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.usage.limit);
         let has_capacity =
-            self.usage.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
+            self.usage.used.try_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
         if has_capacity {
             self.bytes += bytes;
         }

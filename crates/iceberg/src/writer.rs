@@ -38,6 +38,7 @@ mod key_schemas;
 mod keys;
 mod pending;
 mod placeholder;
+mod truncations;
 mod unchanged;
 
 use std::collections::HashMap;
@@ -52,11 +53,13 @@ use self::key_schemas::KeySchemas;
 use self::keys::KeyIndex;
 use self::pending::PendingFiles;
 use self::placeholder::Placeholder;
+use self::truncations::Truncations;
 use self::unchanged::UnchangedValues;
 use crate::columns::{
-    Columns, LAST_LEGACY_ID, LEGACY_AVRO_BYTES, RecordEffect, RowConverter, has_legacy_avro_bytes,
-    last_legacy_id,
+    Columns, LAST_LEGACY_ID, LEGACY_AVRO_BYTES, RecordEffect, RowConverter, SourceTable,
+    has_legacy_avro_bytes, last_legacy_id,
 };
+use crate::deletes::PositionDeletes;
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::memory::{MemoryPool, Reservation};
@@ -123,6 +126,7 @@ pub struct Writer {
 struct Upserts {
     keys: KeyIndex,
     unchanged: UnchangedValues,
+    truncations: Truncations,
 }
 
 /// The table state that the pending records are based on. Snapshots created by maintenance or by
@@ -202,11 +206,12 @@ impl Writer {
         let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {
             keys: KeyIndex::new(&options.key_memory),
             unchanged: UnchangedValues::new(placeholder),
+            truncations: Truncations::new(&table.properties),
         });
         Ok(Self {
             files,
             names: NameGenerator::new(&table.location, seed),
-            rows: RowConverter::new(columns, &source, legacy_avro_bytes),
+            rows: RowConverter::new(columns, &source, legacy_avro_bytes, SourceTable::new(table)),
             upserts,
             has_key_subject: table.properties.contains_key(KEY_SUBJECT),
             pending: PendingFiles::new(
@@ -328,10 +333,27 @@ impl Writer {
         if self.next_offset(record.partition).is_some_and(|next| record.offset < next) {
             return Ok(());
         }
+        let is_truncated = self.upserts.as_ref().is_some_and(|upserts| {
+            upserts.truncations.is_late(record.partition, record.timestamp_ms)
+        });
         match self.rows.convert(record) {
+            RecordEffect::Truncation if self.rows.source_table.is_shared() => {
+                let error = "is a truncation that was not applied, because the rows may come from \
+                             several tables";
+                let reason = format!("the record at offset {} {error}", record.offset);
+                self.record_bad_record(record.partition, record.offset, error, reason);
+            }
+            RecordEffect::Truncation => {
+                if let Some(upserts) = &mut self.upserts {
+                    upserts.truncations.add(record);
+                }
+            }
+            RecordEffect::Row(_) if is_truncated => {}
             RecordEffect::Row(row) => self.push(&row, record).await?,
-            RecordEffect::Bad(row, reason) => {
+            RecordEffect::Bad(row) => {
                 let error = "cannot be decoded; see the column kafka_error";
+                // The decoder's reason can quote the value, so it is stored only in the table.
+                let reason = format!("the record at offset {} {error}", record.offset);
                 self.record_bad_record(record.partition, record.offset, error, reason);
                 self.push(&row, record).await?;
             }
@@ -416,7 +438,7 @@ impl Writer {
     async fn push(&mut self, row: &[Value], record: &Record<'_>) -> Result<(), Error> {
         let position =
             self.pending.push(&*self.files, &mut self.names, &self.rows.columns, row).await?;
-        if let Some(Upserts { keys, unchanged }) = &mut self.upserts {
+        if let Some(Upserts { keys, unchanged, .. }) = &mut self.upserts {
             let key = record.key.map(|key| keys.digest(key));
             if let Some(key) = key {
                 unchanged.put(key, position, record, row, &self.rows.columns, keys);
@@ -502,14 +524,26 @@ impl Writer {
         builder.specs.extend(spec.clone());
         let added = self.pending.files();
         let mut deletes = Vec::new();
-        if let Some(upserts) = self.upserts.as_mut().filter(|upserts| upserts.keys.changes() > 0) {
+        let mut removes_files = false;
+        if let Some(Upserts { keys, truncations, .. }) = &mut self.upserts
+            && (keys.changes() > 0 || truncations.has_pending())
+        {
             let live = builder.live_files().await?;
-            let replaced = upserts.keys.replaced(files, &schema.fields, &live, &added).await?;
+            let mut replaced = PositionDeletes::default();
+            if keys.changes() > 0 {
+                replaced = keys.replaced(files, &schema.fields, &live, &added).await?;
+            }
+            if truncations.has_pending() {
+                let removed =
+                    truncations.apply(files, &schema.fields, &live, &added, &mut replaced).await?;
+                removes_files = !removed.is_empty();
+                builder.remove(&removed).await?;
+            }
             deletes = replaced.write(files, builder.names()).await?;
         }
         builder.add(&added).await?;
         builder.add(&deletes).await?;
-        let operation = if deletes.is_empty() {
+        let operation = if deletes.is_empty() && !removes_files {
             "append"
         } else if added.is_empty() {
             "delete"
@@ -524,6 +558,8 @@ impl Writer {
         if self.has_key_subject {
             properties.insert(KEY_SUBJECT.to_owned(), "true".to_owned());
         }
+        properties.extend(self.rows.source_table.property());
+        properties.extend(self.upserts.as_ref().and_then(|upserts| upserts.truncations.property()));
         commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
@@ -551,6 +587,7 @@ impl Writer {
         if let Some(upserts) = &mut self.upserts {
             upserts.keys.on_commit(&self.pending.files());
             upserts.unchanged.clear();
+            upserts.truncations.on_commit();
         }
         self.pending.on_commit(Specs::from_table(table));
         self.memory.resize(0);

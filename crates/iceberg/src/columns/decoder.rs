@@ -12,6 +12,7 @@ use prost_reflect::MessageDescriptor;
 use super::error::{RowError, SchemaError};
 use super::layout::{Columns, Layout, VALUE};
 use super::legacy::LegacyColumns;
+use super::source_table::SourceTable;
 use super::{avro, json_schema, protobuf};
 use crate::metadata::{Field, Type};
 
@@ -39,10 +40,19 @@ enum Format {
 }
 
 /// The field indexes in a Debezium envelope.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Envelope {
     operation: usize,
     after: usize,
+    /// The index of `source`, and the indexes in it of the parts of the table's name.
+    source: Option<(usize, Vec<usize>)>,
+}
+
+/// The change that a value describes.
+pub enum Change<Row> {
+    Row(Row),
+    Deletion,
+    Truncation,
 }
 
 impl Decoders {
@@ -50,13 +60,14 @@ impl Decoders {
         Self { schema, is_envelope, by_message: HashMap::new() }
     }
 
-    /// Returns the layout of a row and its values in layout order, or `None` for a delete event.
+    /// Decodes a value. A row consists of its layout and its values in layout order.
     pub fn decode(
         &mut self,
         framed: Framed<'_>,
         columns: &Columns,
         top_level_bytes: TopLevelBytes,
-    ) -> Result<Option<(&mut Layout, Vec<Value>)>, RowError> {
+        source_table: &mut SourceTable,
+    ) -> Result<Change<(&mut Layout, Vec<Value>)>, RowError> {
         let (message, bytes) = match self.schema {
             ParsedSchema::Protobuf(_) => framed.message().ok_or(RowError::NoMessageIndexes)?,
             _ => (Vec::new(), framed.data()),
@@ -69,14 +80,16 @@ impl Decoders {
             }
         };
         let value = decoder.format.read(bytes, top_level_bytes)?;
-        let row = match decoder.envelope {
-            Some(envelope) => envelope.unwrap_row(value)?,
-            None => Some(value),
+        let change = match &decoder.envelope {
+            Some(envelope) => envelope.unwrap_row(value, source_table)?,
+            None => Change::Row(value),
         };
-        Ok(row.map(|row| match row {
-            Value::Struct(values) => (&mut decoder.layout, values),
-            other => (&mut decoder.layout, vec![other]),
-        }))
+        Ok(match change {
+            Change::Row(Value::Struct(values)) => Change::Row((&mut decoder.layout, values)),
+            Change::Row(other) => Change::Row((&mut decoder.layout, vec![other])),
+            Change::Deletion => Change::Deletion,
+            Change::Truncation => Change::Truncation,
+        })
     }
 }
 
@@ -103,7 +116,7 @@ impl Decoder {
         };
         let mut fields = into_fields(Field::optional(VALUE, kind));
         let envelope = is_envelope.then(|| Envelope::find(&fields)).transpose()?;
-        if let Some(envelope) = envelope {
+        if let Some(envelope) = &envelope {
             fields = into_fields(fields.swap_remove(envelope.after));
         }
         Ok(Self { format, envelope, layout: Layout::for_writer_schema(fields) })
@@ -139,22 +152,41 @@ impl Envelope {
                 .position(|field| field.name == name)
                 .ok_or(SchemaError::NotAnEnvelope { name })
         };
-        Ok(Self { operation: vacant("op")?, after: vacant("after")? })
+        let source = vacant("source").ok().and_then(|index| {
+            let Type::Struct { fields } = &fields[index].kind else { return None };
+            let part = |name| fields.iter().position(|field| field.name == name);
+            Some((index, ["db", "schema", "table"].into_iter().filter_map(part).collect()))
+        });
+        Ok(Self { operation: vacant("op")?, after: vacant("after")?, source })
     }
 
-    /// Returns the row after the change, or `None` if it was deleted.
-    fn unwrap_row(self, envelope: Value) -> Result<Option<Value>, RowError> {
+    /// Returns an event's change, and notes its table.
+    fn unwrap_row(
+        &self,
+        envelope: Value,
+        source_table: &mut SourceTable,
+    ) -> Result<Change<Value>, RowError> {
         let Value::Struct(mut values) = envelope else {
             return Err(RowError::NullEnvelope);
         };
+        if let Some((index, parts)) = &self.source
+            && let Value::Struct(source) = &values[*index]
+        {
+            let parts = parts.iter().filter_map(|part| match &source[*part] {
+                Value::String(part) => Some(part.as_str()),
+                _ => None,
+            });
+            source_table.observe(Vec::from_iter(parts).join("."));
+        }
         let after = std::mem::replace(&mut values[self.after], Value::Null);
         match (&values[self.operation], after) {
-            (Value::String(operation), _) if operation == "d" => Ok(None),
+            (Value::String(operation), _) if operation == "d" => Ok(Change::Deletion),
+            (Value::String(operation), _) if operation == "t" => Ok(Change::Truncation),
             (Value::String(operation), Value::Null) => {
                 Err(RowError::OperationWithoutRow { operation: operation.clone() })
             }
             (_, Value::Null) => Err(RowError::EmptyEnvelope),
-            (_, after) => Ok(Some(after)),
+            (_, after) => Ok(Change::Row(after)),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! column after a restart, and no schema is rejected because of earlier schemas.
 
 use super::conversion::{Conversion, conversion_doc};
-use super::placement::Placement;
+use super::placement::{DecimalCopy, Placement};
 use crate::metadata::{Field, Primitive, Type};
 
 /// The names of Iceberg's metadata columns. Spark rejects queries on a top-level column with one of
@@ -87,7 +87,34 @@ fn extend_struct(
         let placement = widen(&mut columns[index].kind, &kind, innermost, last_id, last_legacy_id);
         indexes.push(Some((index, placement)));
     }
-    Placement::Struct { width: columns.len(), positions: indexes }
+    let taken: Vec<usize> = indexes.iter().flatten().map(|(index, _)| *index).collect();
+    let copies =
+        fields.iter().zip(&taken).flat_map(|(field, from)| decimal_copies(columns, field, *from));
+    let copies = copies.filter(|copy| !taken.contains(&copy.to)).collect();
+    Placement::Struct { width: columns.len(), positions: indexes, copies }
+}
+
+/// Returns a copy from the column at `from` to each decimal column that the field had before it.
+fn decimal_copies(columns: &[Field], field: &Field, from: usize) -> Vec<DecimalCopy> {
+    let Type::Primitive(Primitive::Decimal { scale: own_scale, .. }) = columns[from].kind else {
+        return Vec::new();
+    };
+    let plain = column_name(&field.name);
+    let names =
+        std::iter::once(plain.clone()).chain((2..).map(|count| format!("{plain}__{count}")));
+    let copies = names.take_while(|name| *name != columns[from].name).filter_map(|name| {
+        let to = columns.iter().position(|column| column.name == name)?;
+        let Type::Primitive(Primitive::Decimal { precision, scale }) = columns[to].kind else {
+            return None;
+        };
+        Some(DecimalCopy {
+            from,
+            to,
+            added_places: i32::from(scale) - i32::from(own_scale),
+            precision,
+        })
+    });
+    copies.collect()
 }
 
 fn new_column(name: &str, form: &ColumnForm, last_id: &mut i32) -> Field {

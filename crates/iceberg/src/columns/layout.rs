@@ -145,8 +145,9 @@ impl Columns {
         values.insert(0, kafka_value(record));
         let placement = placement.as_ref().map_err(SchemaError::clone)?;
         self.written.clear();
-        if let Placement::Struct { positions: indexes, .. } = placement {
+        if let Placement::Struct { positions: indexes, copies, .. } = placement {
             self.written.extend(indexes.iter().flatten().map(|(index, _)| *index));
+            self.written.extend(copies.iter().map(|copy| copy.to));
         }
         placement.map_row_with_placeholder(values, budget, &self.placeholder)
     }

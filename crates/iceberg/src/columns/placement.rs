@@ -30,6 +30,7 @@ pub enum Placement {
     Struct {
         width: usize,
         positions: Vec<Option<(usize, Placement)>>,
+        copies: Vec<DecimalCopy>,
     },
     /// Each element takes `leaves` values in the file, even if it is null.
     List {
@@ -40,6 +41,32 @@ pub enum Placement {
         leaves: usize,
         value: Box<Placement>,
     },
+}
+
+/// A decimal that is also written to a column that its field had with another scale.
+#[derive(Debug)]
+pub struct DecimalCopy {
+    pub from: usize,
+    pub to: usize,
+    /// The scale of the other column minus the scale of the value.
+    pub added_places: i32,
+    /// The precision of the other column.
+    pub precision: u8,
+}
+
+impl DecimalCopy {
+    /// Returns the value for the other column if it fits exactly.
+    fn convert(&self, value: &Value) -> Option<Value> {
+        let Value::Decimal(unscaled) = *value else { return None };
+        let factor = 10_i128.checked_pow(self.added_places.unsigned_abs())?;
+        let unscaled = if self.added_places >= 0 {
+            unscaled.checked_mul(factor)?
+        } else {
+            (unscaled % factor == 0).then_some(unscaled / factor)?
+        };
+        let limit = 10_u128.checked_pow(self.precision.into())?;
+        (unscaled.unsigned_abs() < limit).then_some(Value::Decimal(unscaled))
+    }
 }
 
 impl Placement {
@@ -83,11 +110,14 @@ impl Placement {
             (Self::Unconverted { name, conversion }, value) => {
                 conversion.apply_legacy(value).map_err(|error| error.in_field(name))?
             }
-            (Self::Struct { width, positions: indexes }, Value::Struct(values)) => {
+            (Self::Struct { width, positions: indexes, copies }, Value::Struct(values)) => {
                 let mut mapped = vec![Value::Null; *width];
                 for (index, value) in indexes.iter().zip(values) {
                     let Some((index, placement)) = index else { continue };
                     mapped[*index] = placement.map_value(value, budget, placeholder)?;
+                }
+                for copy in copies {
+                    mapped[copy.to] = copy.convert(&mapped[copy.from]).unwrap_or(Value::Null);
                 }
                 Value::Struct(mapped)
             }

@@ -219,11 +219,12 @@ fn floats_and_decimals_are_widened_also_in_merged_files() {
     fixture.send_parts(&[&wide, &0.1_f64.to_le_bytes(), &[32], &(1_i128 << 80).to_be_bytes()]);
     fixture.send_parts(&[&narrow, &1.5_f32.to_le_bytes(), &[2, 3]]);
     fixture.send_parts(&[&finer, &[2, 4]]);
+    fixture.send_parts(&[&finer, &[2, 40]]);
     fixture.commit();
     assert_eq!(fixture.columns(), "rate double, price decimal(30, 2), price__2 decimal(4, 3)");
     let rows = json!([
         {"rate": 0.5, "price": "-1"}, {"rate": 0.1, "price": (1_i128 << 80).to_string()},
-        {"rate": 1.5, "price": "3"}, {"price__2": "4"},
+        {"rate": 1.5, "price": "3"}, {"price__2": "4"}, {"price": "4", "price__2": "40"},
     ]);
     assert_eq!((fixture.values(), fixture.live().len()), (rows.clone(), 3));
     fixture.merge(&MaintenanceLimits {

@@ -56,7 +56,7 @@ fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
         (Some("1"), &[1, 10, 1, 11], "u"),
         (Some("2"), &[1, 20, 0], "d"),
         (None, &[1, 30, 0], "d"),
-        (None, &[0, 0], "t"),
+        (None, &[0, 0], "m"),
     ];
     for (key, rows, operation) in changes {
         fixture.send(key, Some(&[&prefix[..], &longs(rows), &text(operation)].concat()));
@@ -67,12 +67,55 @@ fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
     assert_eq!(rows[1]["kafka_error"]["reason"], "a deletion without a key names no row");
     assert_eq!(
         rows[2]["kafka_error"]["reason"],
-        "schema 1: operation t has no row, and is not applied"
+        "schema 1: operation m has no row, and is not applied"
     );
 
     fixture.source.mode = Mode::Raw;
     let raw = Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99);
     assert!(matches!(raw, Err(Error::Unsupported(_))));
+}
+
+#[test]
+fn truncation_deletes_earlier_rows_unless_the_topic_has_several_tables() {
+    let mut fixture = Fixture::new(Mode::Schema, WriteMode::Debezium);
+    let prefix = fixture.avro(&[
+        ("after", json!(["null", record("Value", &[("n", json!("int"))])])),
+        ("source", record("Source", &[("table", json!("string"))])),
+        ("op", json!("string")),
+    ]);
+    // Each event has a partition, a timestamp, a table, and a row unless it is a truncation.
+    let send = |fixture: &mut Fixture, events: &[(i32, i64, &str, Option<i64>)]| {
+        for &(partition, timestamp_ms, table, row) in events {
+            let (after, operation) = row.map_or((vec![0], "t"), |number| (vec![1, number], "c"));
+            let value = [&prefix[..], &longs(&after), &text(table), &text(operation)].concat();
+            let key = row.map(i64::to_be_bytes);
+            let record = Record {
+                partition,
+                offset: fixture.writer.next_offset(partition).unwrap_or_default(),
+                timestamp_ms,
+                key: key.as_ref().map(|key| &key[..]),
+                value: Some(&value),
+                headers: Vec::new(),
+            };
+            fixture.append(&record).unwrap();
+        }
+        fixture.commit();
+        fixture.restart();
+        let mut numbers = Vec::from_iter(fixture.rows().iter().filter_map(|row| row["n"].as_i64()));
+        numbers.sort_unstable();
+        numbers
+    };
+    send(&mut fixture, &[(0, 10, "a", Some(1)), (1, 10, "a", Some(2))]);
+    send(&mut fixture, &[(1, 11, "a", Some(2)), (1, 21, "a", Some(3))]);
+    let events = [(0, 20, "a", Some(4)), (0, 20, "a", None), (0, 20, "a", Some(5))];
+    assert_eq!(send(&mut fixture, &events), [3, 5]);
+    assert_eq!(send(&mut fixture, &[(2, 19, "a", Some(6)), (2, 22, "a", Some(7))]), [3, 5, 7]);
+    fixture.merge(&MaintenanceLimits::default());
+    assert_eq!(send(&mut fixture, &[(0, 30, "a", None)]), [0; 0]);
+    assert_eq!(fixture.rows().len(), 0);
+    send(&mut fixture, &[(0, 40, "b", Some(8))]);
+    assert_eq!(send(&mut fixture, &[(0, 50, "a", None)]), [8]);
+    assert_eq!(fixture.rows().len(), 1);
 }
 
 /// Returns whether a key replaces the row of a key with another schema.
