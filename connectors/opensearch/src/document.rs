@@ -1,10 +1,11 @@
 //! Converts a record's value to a document. Performs no I/O.
 //!
-//! The output matches JsonConverter's, except that decimals become numbers and maps may become
-//! lists of entries.
+//! The output matches JsonConverter's, except that decimals become numbers, maps may become lists
+//! of entries, and a day becomes milliseconds in a field that is mapped as a date.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
+use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
 use ottla_connect_api::json::Json;
@@ -15,6 +16,7 @@ use crate::keys::Vendor;
 
 /// A data stream's timestamp field, unless its template names a different field.
 pub const TIMESTAMP: &str = "@timestamp";
+const DEBEZIUM_DATE: &str = "io.debezium.time.Date";
 
 /// Builds documents from records.
 pub struct DocumentBuilder<'a> {
@@ -32,40 +34,45 @@ impl<'a> DocumentBuilder<'a> {
         DocumentBuilder { config, converter, fills_defaults, has_compact_maps }
     }
 
-    /// Builds the document for a record with a non-null value.
+    /// Builds the document for a record with a non-null value, given the mapping of its index.
     ///
     /// # Errors
     /// Fails if the value does not match its schema or is not valid for a data stream.
-    pub fn build(&self, record: &ConnectRecord) -> Result<Json, ConnectError> {
+    pub fn build(&self, record: &ConnectRecord, mapping: &Json) -> Result<Json, ConnectError> {
         let value = &record.value.value;
         let mut document = match record.value.schema.as_deref() {
             Some(schema) if !self.config.ignores_schema(&record.topic) => {
-                self.json(schema, value)?
+                self.json(schema, value, mapping)?
             }
             schema => self.converter.to_json(schema, value)?,
         };
-        if self.config.upserts
-            && let Json::Object(members) = &mut document
-        {
-            let unavailable = self.unavailable_fields(value);
-            members.retain(|(name, _)| !unavailable.contains(&name.as_str()));
-        }
         if self.config.targets.is_stream {
             self.add_timestamp(&mut document, record.timestamp)?;
         }
         Ok(document)
     }
 
-    /// Converts a value to the JSON that its schema's mapping expects.
+    /// Converts a value to the JSON that its field's mapping expects.
     ///
     /// # Errors
     /// Fails if the value does not match the schema.
-    pub fn json(&self, schema: &Schema, value: &Value) -> Result<Json, ConnectError> {
+    pub fn json(
+        &self,
+        schema: &Schema,
+        value: &Value,
+        mapping: &Json,
+    ) -> Result<Json, ConnectError> {
         let value = match (value, &schema.default) {
             (Value::Null, Some(default)) if self.fills_defaults => default,
             _ => value,
         };
+        let is_date =
+            || matches!(mapping.get("type").and_then(Json::as_str), Some("date" | "date_nanos"));
         Ok(match (value, schema.key.as_deref(), schema.element.as_deref()) {
+            (Value::Date(ms), ..) if is_date() => Json::Integer(*ms),
+            (Value::Int32(days), ..) if schema.is(DEBEZIUM_DATE) && is_date() => {
+                Json::Integer(i64::from(*days) * DAY_MS)
+            }
             (Value::Decimal(number), ..)
                 if number.unscaled.unsigned_abs() < 10_u128.pow(f64::DIGITS) =>
             {
@@ -76,13 +83,16 @@ impl<'a> DocumentBuilder<'a> {
                 long_number(bytes, schema.scale().unwrap_or(0))
             }
             (Value::Array(items), _, Some(element)) => {
-                let items = items.iter().map(|item| self.json(element, item));
+                let items = items.iter().map(|item| self.json(element, item, mapping));
                 Json::Array(items.collect::<Result<_, _>>()?)
             }
-            (Value::Map(entries), Some(key), Some(element)) => self.map(key, element, entries)?,
+            (Value::Map(entries), Some(key), Some(element)) => {
+                self.map(key, element, entries, mapping)?
+            }
             (Value::Struct(record), ..) => {
                 let members = record.fields().map(|(field, value)| {
-                    self.json(&field.schema, value).map(|json| (field.name.clone(), json))
+                    let json = self.json(&field.schema, value, property(mapping, &field.name));
+                    json.map(|json| (field.name.clone(), json))
                 });
                 Json::Object(members.collect::<Result<_, _>>()?)
             }
@@ -100,23 +110,27 @@ impl<'a> DocumentBuilder<'a> {
         key: &Schema,
         element: &Schema,
         entries: &[(Value, Value)],
+        mapping: &Json,
     ) -> Result<Json, ConnectError> {
         let is_compact = self.has_compact_maps && key.kind == SchemaType::String;
         let mut members = Vec::new();
         let mut listed = Vec::new();
         for (name, value) in hash_map_order(entries) {
-            let value = self.json(element, value)?;
             if is_compact {
-                members.push((name.to_string(), value));
+                let name = name.to_string();
+                let value = self.json(element, value, property(mapping, &name))?;
+                members.push((name, value));
             } else {
-                listed.push(Json::object([("key", self.json(key, name)?), ("value", value)]));
+                let name = self.json(key, name, property(mapping, "key"))?;
+                let value = self.json(element, value, property(mapping, "value"))?;
+                listed.push(Json::object([("key", name), ("value", value)]));
             }
         }
         Ok(if is_compact { Json::Object(members) } else { Json::Array(listed) })
     }
 
     /// Returns the fields that hold the placeholder for an unavailable value.
-    fn unavailable_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
+    pub fn unavailable_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
         let placeholders = &self.config.placeholders;
         match value {
             Value::Struct(record) => {
@@ -173,6 +187,12 @@ impl<'a> DocumentBuilder<'a> {
     }
 }
 
+/// Returns the mapping of an object's field, or null. The server nests a name that has dots.
+fn property<'a>(mapping: &'a Json, name: &str) -> &'a Json {
+    let found = name.split('.').try_fold(mapping, |outer, part| outer.get("properties")?.get(part));
+    found.unwrap_or(&Json::Null)
+}
+
 /// Converts a decimal to a double if that loses no digits, and otherwise writes all digits.
 fn long_number(unscaled: &[u8], scale: i32) -> Json {
     let digits = long_decimal::text(unscaled, scale);
@@ -194,7 +214,7 @@ mod tests {
     fn document(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
         let config = config(vendor, pairs).expect("valid");
         DocumentBuilder::new(&config)
-            .build(record)
+            .build(record, &Json::Null)
             .map_or_else(|error| error.message, |json| json.to_string())
     }
 
@@ -212,11 +232,11 @@ mod tests {
         let with = |key, value| document(Vendor::Confluent, &[(key, value)], &typed());
         assert_eq!(
             with("name", "plain"),
-            r#"{"price":12.34,"long":1.0E40,"day":2,"at":1500,"count":7,"tags":{"a":true},"sizes":[{"key":1,"value":"AQ=="}],"parts":[{"weight":0.5}]}"#
+            r#"{"price":12.34,"long":1.0E40,"day":2,"at":1500,"count":null,"tags":{"a":true},"sizes":[{"key":1,"value":"AQ=="}],"parts":[{"weight":0.5}]}"#
         );
         for (key, value, expected) in [
             ("compact.map.entries", "false", r#""tags":[{"key":"a","value":true}]"#),
-            ("replace.null.with.default", "false", r#""count":null"#),
+            ("replace.null.with.default", "true", r#""count":7"#),
             ("topic.schema.ignore", "t", r#""price":"BNI=""#),
             ("schema.ignore", "true", r#""sizes":[[1,"AQ=="]]"#),
         ] {
@@ -225,12 +245,14 @@ mod tests {
     }
 
     #[test]
-    fn upserts_omit_unavailable_values() {
-        let record = record("1", r#"{"a":1,"b":"__debezium_unavailable_value"}"#, 0);
-        assert_eq!(
-            document(Vendor::Confluent, &[("write.method", "upsert")], &record),
-            r#"{"a":1}"#
-        );
+    fn days_become_milliseconds_only_in_date_fields() {
+        let config = config(Vendor::Confluent, &[]).expect("valid");
+        for (kind, expected) in [("date", 2 * DAY_MS), ("long", 2)] {
+            let mapping = format!(r#"{{"properties":{{"day":{{"type":"{kind}"}}}}}}"#);
+            let mapping = Json::parse(mapping.as_bytes()).expect("JSON");
+            let document = DocumentBuilder::new(&config).build(&typed(), &mapping).expect("valid");
+            assert_eq!(document.get("day"), Some(&Json::Integer(expected)));
+        }
     }
 
     #[test]

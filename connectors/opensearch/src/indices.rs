@@ -28,12 +28,13 @@ const TEMPLATE_PRIORITY: i64 = 200;
 /// Targets known to exist.
 #[derive(Debug, Default)]
 pub struct Indices {
-    /// For each target, whether its mapping has been checked too.
-    known: BTreeMap<String, bool>,
+    /// Each target, with its mapping once that has been checked for a schema.
+    known: BTreeMap<String, Option<Json>>,
 }
 
 impl Indices {
-    /// Prepares a target for documents with the given schema.
+    /// Prepares a target for documents with the given schema. Returns whether it has read the
+    /// mapping, on which the documents depend.
     ///
     /// # Errors
     /// Fails if the server is unavailable or rejects a request, or if a required target does not
@@ -44,9 +45,9 @@ impl Indices {
         config: &SinkConfig,
         name: &str,
         schema: Option<&Schema>,
-    ) -> Result<(), AttemptError> {
-        if self.known.get(name).is_some_and(|is_mapped| *is_mapped || schema.is_none()) {
-            return Ok(());
+    ) -> Result<bool, AttemptError> {
+        if self.known.get(name).is_some_and(|mapping| mapping.is_some() || schema.is_none()) {
+            return Ok(false);
         }
         let mut found = mappings(cluster, name).await?;
         let mut is_new = false;
@@ -55,16 +56,29 @@ impl Indices {
             // A template may have added a mapping.
             found = mappings(cluster, name).await?;
         }
-        let found = found.ok_or_else(|| missing(name))?;
+        let mut found = found.ok_or_else(|| missing(name))?;
         let adds_fields = config.targets.is_stream || (is_new && config.vendor == Vendor::Aiven);
         if let Some(schema) = schema.filter(|_| adds_fields || !has_mapping(&found)) {
             put_mapping(cluster, config, name, schema).await?;
+            found = mappings(cluster, name).await?.ok_or_else(|| missing(name))?;
         }
+        // After a rollover, the index with the last name receives the documents.
+        let newest = found.members().iter().max_by_key(|(index_name, _)| index_name);
+        let mapping = newest.and_then(|(_, index)| index.get("mappings")).unwrap_or(&Json::Null);
+        self.known.insert(name.to_owned(), schema.map(|_| mapping.clone()));
+        Ok(schema.is_some())
+    }
+
+    /// Returns the mapping of a target that was prepared for a schema, and otherwise null.
+    pub fn mapping(&self, name: &str) -> &Json {
+        self.known.get(name).and_then(Option::as_ref).unwrap_or(&Json::Null)
+    }
+
+    /// Bounds the size of the cache. It must not be called during a batch.
+    pub fn trim(&mut self) {
         if self.known.len() >= KNOWN_TARGETS_MAX {
             self.known.clear();
         }
-        self.known.insert(name.to_owned(), schema.is_some());
-        Ok(())
     }
 
     /// Evicts a target that may have been deleted, so that it is checked again.

@@ -127,14 +127,13 @@ fn documents() -> Vec<ConfigKey> {
             "Write maps with string keys as objects instead of lists of entries.",
         )
         .or("true"),
-        flag("replace.null.with.default", "Whether to replace null with the field's default.")
-            .or("true"),
+        flag("replace.null.with.default", "Whether to replace null with the field's default."),
         text("topic.index.map", "Has no effect. Rename topics with the RegexRouter transform.")
             .or(""),
         flag("drop.invalid.message", "Skip records that cannot be converted to a document."),
         text(
             "unavailable.value.placeholder",
-            "Placeholder for a large value that an update did not change. An upsert leaves \
+            "Placeholder for a large value that an update did not change. The sink leaves \
              such a field unchanged.",
         )
         .or(PLACEHOLDER)
@@ -248,8 +247,8 @@ fn aiven_keys() -> Vec<ConfigKey> {
         .check(one_of!("ignore", "warn", "report", "fail")),
         text(
             "behavior.on.version.conflict",
-            "How to handle a version conflict that is not caused by redelivery: ignore, warn, \
-             report or fail.",
+            "How to handle a record whose ID exists in a data stream, or whose document comes \
+             from a recreated topic: ignore, warn, report or fail.",
         )
         .or("warn")
         .check(one_of!("ignore", "warn", "report", "fail")),

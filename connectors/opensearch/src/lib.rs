@@ -6,6 +6,7 @@
 //! - `targets`: maps topics to indices or data streams; no I/O
 //! - `document`, `mapping`, `operation`: build documents, mappings and bulk operations; no I/O
 //! - `response`: parses bulk responses; no I/O
+//! - `overwrites`: repeats the operations of keys that may have changed partitions; no I/O
 //! - `progress`: tracks completed records and conflicts caused by redelivery; no I/O
 //! - `cluster`: sends requests, with failover between servers
 //! - `indices`: creates missing indices, data streams and mappings
@@ -22,6 +23,7 @@ mod keys;
 mod mapping;
 mod operation;
 mod origins;
+mod overwrites;
 mod progress;
 mod response;
 mod targets;

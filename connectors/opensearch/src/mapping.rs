@@ -46,7 +46,7 @@ fn field(documents: &DocumentBuilder<'_>, schema: &Schema) -> Option<Json> {
     };
     let default = documents.default_of(schema).and_then(|default| match default {
         Value::Date(ms) => Some(Json::Integer(*ms)),
-        default => documents.json(schema, default).ok(),
+        default => documents.json(schema, default, &Json::Null).ok(),
     });
     let default = default.map(|default| ("null_value", default));
     Some(Json::object([("type", Json::from(kind))].into_iter().chain(default)))
@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn mappings_match_the_java_connectors() {
-        let config = config(Vendor::Aiven, &[]).expect("valid");
+        let config =
+            config(Vendor::Aiven, &[("replace.null.with.default", "true")]).expect("valid");
         let documents = DocumentBuilder::new(&config);
         let mapped = properties(&documents, &typed().value.schema.expect("a schema"));
         let expected = r#"{"price": {"type": "double"}, "long": {"type": "double"},

@@ -8,6 +8,7 @@ use ottla_connect_api::{ConnectError, RecordPosition};
 
 use crate::config::{IdStrategy, OnNull, Routing, SinkConfig};
 use crate::document::DocumentBuilder;
+use crate::indices::Indices;
 use crate::origins::Origin;
 
 /// How many times the server retries an upsert if another writer changes the document concurrently.
@@ -21,6 +22,29 @@ pub struct Operation {
     pub id: Option<String>,
     /// The action line and, except for a delete, the document line, each ending in a newline.
     pub lines: String,
+    pub versioning: Versioning,
+}
+
+/// The effect of an operation on its document's version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Versioning {
+    /// Sets this version, which follows from the record's offset.
+    Offset(i64),
+    /// Increments the version.
+    Update,
+    /// Sets a version from a header, or leaves the version to the server.
+    Other,
+}
+
+impl Operation {
+    /// Returns an operation that also replaces a document with any version up to `version`.
+    pub fn replacing(&self, version: i64) -> Operation {
+        let Versioning::Offset(own) = self.versioning else { return self.clone() };
+        let members = |version, kind| format!(r#""version":{version},"version_type":"{kind}""#);
+        let lines =
+            self.lines.replacen(&members(own, "external"), &members(version, "external_gte"), 1);
+        Operation { lines, versioning: Versioning::Offset(version), ..self.clone() }
+    }
 }
 
 /// Builds the operation for a record, or returns `None` if there is nothing to do.
@@ -33,19 +57,30 @@ pub fn operation(
     record: &ConnectRecord,
     position: &RecordPosition,
     origin: Origin,
+    indices: &Indices,
 ) -> Result<Option<Operation>, ConnectError> {
     let ids = config.ids(&record.topic);
-    let document = match (record.value.value.is_null(), config.on_null) {
-        (false, _) => Some(documents.build(record)?),
-        (true, OnNull::Delete) if ids == IdStrategy::Key && !record.key.value.is_null() => None,
+    match (record.value.value.is_null(), config.on_null) {
+        (false, _) => {}
+        (true, OnNull::Delete) if ids == IdStrategy::Key && !record.key.value.is_null() => {}
         (true, OnNull::Delete | OnNull::Ignore) => return Ok(None),
         (true, OnNull::Fail) => {
             return Err(ConnectError::data(
                 "The record has a null value: set behavior.on.null.values to ignore or delete for such records",
             ));
         }
-    };
+    }
     let target = config.targets.for_topic(&record.topic)?;
+    let build = || documents.build(record, indices.mapping(&target));
+    let mut document = (!record.value.value.is_null()).then(build).transpose()?;
+    let mut is_update = config.upserts && document.is_some();
+    if let Some(Json::Object(members)) = &mut document
+        && (config.upserts || config.is_versioned(ids))
+    {
+        let unavailable = documents.unavailable_fields(&record.value.value);
+        members.retain(|(name, _)| !unavailable.contains(&name.as_str()));
+        is_update |= !unavailable.is_empty();
+    }
     let id = match ids {
         IdStrategy::Key => Some(key_text(&record.key.value)?),
         IdStrategy::TopicPartitionOffset => Some(origin.id(record, position)),
@@ -55,10 +90,20 @@ pub fn operation(
     metadata.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
     metadata
         .extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
-    let version = match &config.version_header {
-        _ if !config.is_versioned(ids) => None,
-        Some(name) => Some(header_version(name, record)?),
-        None => origin.version(position.offset),
+    let (version, versioning) = match &config.version_header {
+        Some(_) if is_update => {
+            return Err(ConnectError::data(
+                "The record lacks an unchanged value, which a write with external.version.header \
+                 would erase; hint: set REPLICA IDENTITY FULL in PostgreSQL",
+            ));
+        }
+        _ if is_update => (None, Versioning::Update),
+        _ if !config.is_versioned(ids) => (None, Versioning::Other),
+        Some(name) => (Some(header_version(name, record)?), Versioning::Other),
+        None => {
+            let version = origin.version(position.offset);
+            (version, version.map_or(Versioning::Other, Versioning::Offset))
+        }
     };
     if let Some(version) = version {
         metadata.push(("version", version.into()));
@@ -66,7 +111,7 @@ pub fn operation(
     }
     let (action, source) = match document {
         None => ("delete", String::new()),
-        Some(document) if config.upserts => {
+        Some(document) if is_update => {
             metadata.push(("retry_on_conflict", UPSERT_RETRIES.into()));
             let update = Json::object([("doc", document), ("doc_as_upsert", true.into())]);
             ("update", format!("{update}\n"))
@@ -75,7 +120,7 @@ pub fn operation(
         Some(document) => ("index", format!("{document}\n")),
     };
     let lines = format!("{}\n{source}", Json::object([(action, Json::object(metadata))]));
-    Ok(Some(Operation { target, id, lines }))
+    Ok(Some(Operation { target, id, lines, versioning }))
 }
 
 fn key_text(key: &Value) -> Result<String, ConnectError> {
@@ -155,6 +200,7 @@ mod tests {
             record,
             &location,
             Origin::default(),
+            &Indices::default(),
         ) {
             Ok(built) => built
                 .map(|built| built.lines)
@@ -204,6 +250,19 @@ mod tests {
         assert_eq!(lines(Confluent, &pairs, &record("null", "null", 9)), "");
         assert_eq!(lines(Aiven, &[], &tombstone), "");
         assert!(lines(Confluent, &[], &tombstone).contains("behavior.on.null.values"));
+    }
+
+    #[test]
+    fn unavailable_values_never_replace_stored_values() {
+        let record = record("5", r#"{"a":1,"b":"__debezium_unavailable_value"}"#, 9);
+        for method in ["insert", "upsert"] {
+            assert_eq!(
+                lines(Confluent, &[("write.method", method)], &record),
+                "{'update':{'_index':'t','_id':'5','retry_on_conflict':3}}|{'doc':{'a':1},'doc_as_upsert':true}|"
+            );
+        }
+        let versioned = lines(Confluent, &[("external.version.header", "v")], &record);
+        assert!(versioned.contains("would erase"), "{versioned}");
     }
 
     #[test]

@@ -57,6 +57,11 @@ impl Origin {
     }
 }
 
+/// Returns the generation in an external version.
+pub fn generation_of(version: i64) -> i64 {
+    version >> OFFSET_BITS
+}
+
 /// The origins that a task has resolved.
 pub struct Origins {
     pub routing: TopicRouting,

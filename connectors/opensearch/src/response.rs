@@ -22,7 +22,11 @@ pub enum OperationOutcome {
     /// The operation succeeded. This includes deleting a document that does not exist.
     Written,
     /// The document already exists with the same or a later version.
-    Conflict(String),
+    Conflict {
+        reason: String,
+        /// The document's version, if the reason states it.
+        stored: Option<i64>,
+    },
     /// The document does not fit the index.
     Malformed(String),
     /// The operation must be retried, because it or an earlier operation on its document failed
@@ -56,7 +60,9 @@ pub fn outcomes(
         let document = (&operation.target, id);
         if matches!(outcome, OperationOutcome::Retry(_)) {
             waiting.insert(document);
-        } else if *outcome == OperationOutcome::Written && waiting.contains(&document) {
+        } else if matches!(outcome, OperationOutcome::Written | OperationOutcome::Conflict { .. })
+            && waiting.contains(&document)
+        {
             *outcome = OperationOutcome::Retry(
                 "an earlier record for the same document is being retried".to_owned(),
             );
@@ -85,9 +91,11 @@ fn outcome(item: &Json) -> Option<OperationOutcome> {
     Some(match kind {
         // An upsert has no version, so a conflict means that it lost a race with another writer.
         "version_conflict_engine_exception" if action == "update" => {
-            OperationOutcome::Retry(reason)
+            OperationOutcome::Retry(kind.to_owned())
         }
-        "version_conflict_engine_exception" => OperationOutcome::Conflict(reason),
+        "version_conflict_engine_exception" => {
+            OperationOutcome::Conflict { reason, stored: stored_version(item) }
+        }
         // The index is read-only, closed, or being replaced.
         "cluster_block_exception" | "index_closed_exception" | "index_not_found_exception" => {
             OperationOutcome::Retry(reason)
@@ -98,12 +106,49 @@ fn outcome(item: &Json) -> Option<OperationOutcome> {
     })
 }
 
+/// Reads the number in `[ID]: version conflict, current version [7] is higher…`.
+fn stored_version(item: &Json) -> Option<i64> {
+    let reason = item.get("error")?.get("reason")?.as_str()?;
+    reason.rsplit_once("current version [")?.1.split_once(']')?.0.parse().ok()
+}
+
+/// Builds the error for a rejected record. The server's reason can quote the document, so the
+/// ordinary message has only the type of the error and the field that it names.
+pub fn rejection(target: &str, reason: &str) -> ConnectError {
+    let message = |reason: &str| format!("'{target}' did not accept a record: {reason}");
+    let (kind, detail) = reason.split_once(": ").unwrap_or((reason, ""));
+    let summary = match detail.split_once(" in document with id") {
+        Some((field, _)) if field.contains("failed to parse field") => format!("{kind}: {field}"),
+        _ => kind.to_owned(),
+    };
+    ConnectError::data(message(&summary)).with_sensitive_message(message(reason))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn on(id: &str) -> Operation {
-        Operation { target: "t".to_owned(), id: Some(id.to_owned()), lines: String::new() }
+        let versioning = crate::operation::Versioning::Other;
+        Operation {
+            target: "t".to_owned(),
+            id: Some(id.to_owned()),
+            lines: String::new(),
+            versioning,
+        }
+    }
+
+    #[test]
+    fn rejections_quote_the_document_only_on_request() {
+        let field = "mapper_parsing_exception: failed to parse field [n] of type [long]";
+        for (reason, expected) in [
+            (format!("{field} in document with id 'xyzzy'. Preview: 'xyzzy'"), field),
+            ("illegal_argument_exception: xyzzy".to_owned(), "illegal_argument_exception"),
+        ] {
+            let error = rejection("t", &reason);
+            assert!(error.message.ends_with(expected) && !error.trace().contains("xyzzy"));
+            assert!(error.revealed().message.contains("xyzzy"));
+        }
     }
 
     #[test]
@@ -124,7 +169,9 @@ mod tests {
             ("index", 403, "cluster_block_exception", "Retry"),
             ("index", 403, "security_exception", "Denied"),
         ] {
-            assert_eq!(failed(action, status, kind), format!(r#"{expected}("KIND: a: b")"#));
+            let outcome = failed(action, status, kind);
+            let reason = if action == "update" { "\"KIND\"" } else { "\"KIND: a: b\"" };
+            assert!(outcome.starts_with(expected) && outcome.contains(reason), "{outcome}");
         }
         let absent = br#"{"items":[{"delete":{"status":404}}]}"#;
         assert_eq!(outcomes(absent, &[&on("1")]), Ok(vec![OperationOutcome::Written]));

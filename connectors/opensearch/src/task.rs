@@ -1,6 +1,8 @@
 //! The sink task, which sends one bulk request at a time so that records with the same key stay in
 //! order.
 
+use std::time::{Duration, Instant};
+
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, RecordPosition, SinkPartition, SinkTask};
 use ottla_connectors_common::outbound::{AttemptError, Backoff};
@@ -13,8 +15,13 @@ use crate::document::DocumentBuilder;
 use crate::indices::{Indices, json_of, response_error};
 use crate::operation::{Operation, operation};
 use crate::origins::{Origin, Origins};
+use crate::overwrites;
 use crate::progress::TaskProgress;
-use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
+use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes, rejection};
+
+/// The age of a batch after which another task may own its partitions. Brokers allow no session
+/// timeout below 6 seconds by default.
+const OWNERSHIP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A record waiting to be written.
 struct PendingRecord<'a> {
@@ -33,6 +40,10 @@ pub struct SearchTask {
     origins: Origins,
     progress: TaskProgress,
     backoff: Backoff,
+    /// The start of the current attempt.
+    started_at: Instant,
+    /// Whether the worker has been asked to check the assignment for the current batch.
+    has_checked_ownership: bool,
     /// Rejected records from the last batch, to be reported to the worker.
     rejected: Vec<(usize, ConnectError)>,
 }
@@ -51,6 +62,8 @@ impl SearchTask {
             origins: Origins::new(routing),
             progress: TaskProgress::default(),
             backoff: Backoff::new(config.duration("retry.backoff.ms"), retries_max),
+            started_at: Instant::now(),
+            has_checked_ownership: false,
             rejected: Vec::new(),
             config,
         })
@@ -62,6 +75,7 @@ impl SearchTask {
         positions: &[RecordPosition],
     ) -> Result<(), ConnectError> {
         self.backoff.ready().await?;
+        self.started_at = Instant::now();
         let settled_before = self.progress.settled_count();
         let written = self.write(records, positions).await;
         if written.is_ok() || self.progress.settled_count() > settled_before {
@@ -71,6 +85,7 @@ impl SearchTask {
             self.origins.generations.forget();
         }
         written.map_err(|failure| self.backoff.failed(failure))?;
+        self.has_checked_ownership = false;
         self.rejected = self.progress.finish(positions);
         Ok(())
     }
@@ -81,19 +96,22 @@ impl SearchTask {
         positions: &[RecordPosition],
     ) -> Result<(), AttemptError> {
         self.origins.trim();
+        self.indices.trim();
         let mut pending = self.pending(records, positions);
+        let mut is_outdated = false;
         for PendingRecord { record, position, origin, operation } in &pending {
             let is_used =
                 !record.value.value.is_null() && !self.config.ignores_schema(&record.topic);
             let schema = record.value.schema.as_deref().filter(|_| is_used);
-            self.indices
+            is_outdated |= self
+                .indices
                 .prepare(&mut self.cluster, &self.config, &operation.target, schema)
                 .await?;
             if origin.is_none() {
                 self.origins.resolve(&mut self.cluster, &self.config, record, position).await?;
             }
         }
-        if pending.iter().any(|item| item.origin.is_none()) {
+        if is_outdated || pending.iter().any(|item| item.origin.is_none()) {
             pending = self.pending(records, positions);
         }
         let mut rest = &pending[..];
@@ -121,8 +139,14 @@ impl SearchTask {
                 continue;
             }
             let origin = self.origins.get(record, position);
-            match operation(&self.config, &documents, record, position, origin.unwrap_or_default())
-            {
+            match operation(
+                &self.config,
+                &documents,
+                record,
+                position,
+                origin.unwrap_or_default(),
+                &self.indices,
+            ) {
                 Ok(Some(operation)) => {
                     pending.push(PendingRecord { record, position, origin, operation })
                 }
@@ -157,7 +181,9 @@ impl SearchTask {
             let response = self.cluster.send(Method::POST, BULK_PATH, body).await?;
             let status = response.status();
             if status.is_success() {
-                self.settle(part, outcomes(response.body(), &operations)?)?;
+                let mut outcomes = outcomes(response.body(), &operations)?;
+                self.overwrite(&operations, &mut outcomes).await?;
+                self.settle(part, outcomes)?;
                 continue;
             }
             // A 400 without an error type comes from a proxy and says nothing about the records.
@@ -167,7 +193,9 @@ impl SearchTask {
             match part {
                 _ if !is_record_error => return Err(failure),
                 [item] => {
-                    let error = ConnectError::data(failure.error.message);
+                    let reason = error_in(&json_of(&response)).map(|(_, reason)| reason);
+                    let reason = reason.unwrap_or_else(|| status.to_string());
+                    let error = rejection(&item.operation.target, &reason);
                     self.skip(item.position, self.config.on_malformed, error);
                 }
                 _ => {
@@ -176,6 +204,39 @@ impl SearchTask {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Repeats the operations that lost to a version from what may be another partition, and
+    /// replaces their outcomes.
+    async fn overwrite(
+        &mut self,
+        operations: &[&Operation],
+        results: &mut [OperationOutcome],
+    ) -> Result<(), AttemptError> {
+        let planned = overwrites::plan(operations, results);
+        let repeated: Vec<&Operation> = planned.iter().flatten().collect();
+        if repeated.is_empty() {
+            return Ok(());
+        }
+        // The higher version may come from the partition's new owner. The worker notices that
+        // before it delivers the batch again.
+        if self.started_at.elapsed() > OWNERSHIP_TIMEOUT
+            && !std::mem::replace(&mut self.has_checked_ownership, true)
+        {
+            return Err(ConnectError::retriable("a slow request had version conflicts").into());
+        }
+        let body: String = repeated.iter().map(|operation| operation.lines.as_str()).collect();
+        let response = self.cluster.send(Method::POST, BULK_PATH, body).await?;
+        if !response.status().is_success() {
+            return Err(response_error(&self.cluster, &response));
+        }
+        let outcomes = outcomes(response.body(), &repeated)?;
+        if outcomes.iter().any(|outcome| matches!(outcome, OperationOutcome::Conflict { .. })) {
+            return Err(ConnectError::retriable("another task is writing the same document").into());
+        }
+        let slots = results.iter_mut().zip(&planned).filter(|(_, again)| again.is_some());
+        slots.zip(outcomes).for_each(|((slot, _), outcome)| *slot = outcome);
         Ok(())
     }
 
@@ -199,12 +260,14 @@ impl SearchTask {
             };
             match outcome {
                 OperationOutcome::Written => self.progress.written(position),
-                OperationOutcome::Conflict(reason) => {
+                OperationOutcome::Conflict { reason, .. } => {
                     let is_explained = self.progress.explain_conflict(position);
                     let is_rejected =
                         !is_explained && self.config.on_conflict == FailureHandling::Reject;
-                    self.progress
-                        .settle(position, is_rejected.then(|| ConnectError::data(about(reason))));
+                    self.progress.settle(
+                        position,
+                        is_rejected.then(|| rejection(&operation.target, &reason)),
+                    );
                     if !is_rejected {
                         // Unless the index lists the topic, a recreation looks like a redelivery
                         // from offset 0.
@@ -217,7 +280,7 @@ impl SearchTask {
                     self.skip(
                         position,
                         self.config.on_malformed,
-                        ConnectError::data(about(reason)),
+                        rejection(&operation.target, &reason),
                     );
                 }
                 OperationOutcome::Retry(reason) => {
@@ -243,8 +306,8 @@ impl SearchTask {
                 &format!("conflicts in {topic}"),
                 format_args!(
                     "skipped {count} records, starting at offset {offset} of {topic}-{partition}, \
-                     whose documents exist with the same or a later version; hint: if keys have \
-                     moved between partitions or topics, use upserts or write to a new index"
+                     whose documents exist with the same or a later version; hint: use upserts, \
+                     or write to a new index"
                 ),
             ),
             _ => tracing::info!(
@@ -264,7 +327,6 @@ impl SearchTask {
             );
         }
         if handling == FailureHandling::Warn {
-            // The reason may quote the record, so it appears only in the log.
             let connector = &self.config.connector;
             tracing::warn!(%connector, %topic, partition, offset, %error, "record is invalid");
         }

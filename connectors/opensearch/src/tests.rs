@@ -217,6 +217,19 @@ async fn conflicts_are_ignored_after_a_restart_but_reported_when_offsets_reset()
 }
 
 #[tokio::test]
+async fn a_key_that_moved_to_a_partition_with_lower_offsets_is_written() {
+    let reason =
+        "[1]: version conflict, current version [40] is higher or equal to the one provided [0]";
+    let (status, conflict) = items(&[409, 200]);
+    let conflict = conflict.replace("exception\"", &format!(r#"exception","reason":"{reason}""#));
+    let server = Mock::start(None, vec![(status, conflict), items(&[200])]).await;
+    let mut task = task(Vendor::Confluent, &server.address, &[]);
+    task.put(&numbered(&["1", "2"])).await.expect("written");
+    assert_eq!(server.numbers(), ["01", "0"]);
+    assert!(server.requests.lock()[1].contains(r#""version":40,"version_type":"external_gte""#));
+}
+
+#[tokio::test]
 async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     let lookup = |key: &str| match key {
         "ssl.keystore.location" => Some(format!("{FIXTURES}/keystore.p12")),

@@ -160,6 +160,7 @@ fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     recreated_topics(&mut fixture, orders);
     deleted_index(&mut fixture);
     routing_by_record(&fixture);
+    dates_nulls_and_moved_keys(&fixture);
 }
 
 fn preflight(fixture: &Fixture) {
@@ -364,4 +365,53 @@ fn routing_by_record(fixture: &Fixture) {
     );
     assert_eq!(status, 201, "{response}");
     fixture.expect("apps", &json!({"apps+0+0": {"count": 1}, "apps+0+0+1": {"count": 1}}));
+}
+
+/// Uses the default settings. The key then moves to a partition with lower offsets.
+fn dates_nulls_and_moved_keys(fixture: &Fixture) {
+    fixture.runtime.block_on(fixture.node.create("stock", 2));
+    let lines = format!(
+        "connector.class={CONFLUENT}\nconnection.url=http://{}\ntopics=stock
+        key.converter=org.apache.kafka.connect.storage.StringConverter",
+        fixture.engine.address()
+    );
+    let worker = fixture.worker.as_ref().expect("it is running");
+    let config = crate::clients::stores::json("stock", &lines);
+    let (status, response) = worker.send("PUT", "/connectors/stock/config", Some(&config));
+    assert_eq!(status, 201, "{response}");
+    let fields = [
+        json!({"field": "day", "type": "int32", "name": "org.apache.kafka.connect.data.Date"}),
+        json!({"field": "count", "type": "int32", "optional": true, "default": 10}),
+        json!({"field": "text", "type": "string"}),
+    ];
+    let write = |partition: i32, count: Value, text: &str| {
+        let value = typed(&fields, json!({"day": 20_500, "count": count, "text": text}));
+        let record = ProducerRecord::new("stock", value.expect("a value").to_string());
+        let record = ProducerRecord { partition: Some(partition), ..record.with_key("k") };
+        fixture.runtime.block_on(async {
+            let producer = Producer::new(ProducerConfig::new(&fixture.node.address))
+                .expect("the config is valid");
+            let delivery = producer.send(record).await.expect("the record is queued");
+            delivery.await.expect("the write succeeds");
+        });
+    };
+    let expect = |count: Value, text: &str| {
+        let document = json!({"day": 1_771_200_000_000_i64, "count": count, "text": text});
+        fixture.expect("stock", &json!({"k": document}));
+    };
+    let unavailable = "__debezium_unavailable_value";
+    write(0, json!(1), "long");
+    write(0, json!(2), unavailable);
+    write(0, Value::Null, unavailable);
+    expect(Value::Null, "long");
+    for (query, hits) in [("day:2026-02-16", 1), ("count:10", 0)] {
+        let found = fixture.engine.request("GET", &format!("/stock/_count?q={query}"), None);
+        assert_eq!(found.expect("the server responds")["count"], hits, "{query}");
+    }
+    write(1, json!(3), "moved");
+    expect(json!(3), "moved");
+    write(1, json!(4), unavailable);
+    write(1, json!(5), "again");
+    write(1, json!(6), unavailable);
+    expect(json!(6), "again");
 }
