@@ -17,6 +17,8 @@ use crate::text_rows::TextFormat;
 /// it.
 pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
 
+pub const REPLACE_NULL: &str = "replace.null.with.default";
+
 /// The server setting that identifies an insert.
 pub const TOKEN: &str = "insert_deduplication_token";
 /// The server setting that decides whether fields without a column are dropped or rejected.
@@ -64,11 +66,14 @@ pub fn definition() -> ConfigDef {
             "Write a struct even if it lacks a value for a non-nullable column that has no \
              default.",
         ),
-        flag(
-            "replace.null.with.default",
-            "Whether to replace null with the default of its field or column.",
+        ConfigKey::new(
+            REPLACE_NULL,
+            ConfigType::Boolean,
+            "If true, null becomes its field's default. If false, null is rejected in a column \
+             that is not Nullable. By default, only such a column replaces null, with its own \
+             default.",
         )
-        .or("true"),
+        .or_null(),
         flag(
             "ignorePartitionsWhenBatching",
             "Write the records of all partitions of a topic in one insert.",
@@ -79,8 +84,8 @@ pub fn definition() -> ConfigDef {
             .check(checks::at_least_one),
         unsupported!(
             "exactlyOnce",
-            "no state is kept in KeeperMap, so records since the last commit are duplicated \
-             after a crash"
+            "no state is kept in KeeperMap; an insert that a crash interrupts is duplicated unless \
+             the table is replicated or has non_replicated_deduplication_window"
         ),
         unsupported!(
             "auto.evolve",
@@ -109,6 +114,8 @@ pub struct SinkConfig {
     pub settings: Settings,
     pub is_encrypted: bool,
     pub verifies_server: bool,
+    /// Whether the user has forbidden the server to replace null with a column's default.
+    pub rejects_nulls: bool,
     /// The path of a PEM file with trusted certificates.
     pub root_certificates: Option<String>,
     pub server_settings: BTreeMap<String, String>,
@@ -127,6 +134,7 @@ impl SinkConfig {
             is_encrypted: settings.flag("ssl")
                 || has_secure_port && !properties.contains_key("ssl"),
             verifies_server: true,
+            rejects_nulls: properties.contains_key(REPLACE_NULL) && !settings.flag(REPLACE_NULL),
             root_certificates: None,
             server_settings: pairs(&settings, "clickhouseSettings")?,
             tables: pairs(&settings, "topic2TableMap")?,

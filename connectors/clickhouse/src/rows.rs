@@ -22,8 +22,10 @@ type Member<'a> = (String, Option<&'a Schema>, &'a Value);
 pub struct RowEncoder {
     /// Whether a struct must have a value for every required column.
     pub validates: bool,
-    /// `replace.null.with.default`
+    /// Whether null becomes its field's default.
     pub fills_defaults: bool,
+    /// Whether null is rejected in a column that would replace it.
+    pub rejects_nulls: bool,
     pub allowed: Allowances,
     /// The fields that had a value but no column or tuple element.
     pub dropped_fields: BTreeSet<String>,
@@ -65,7 +67,7 @@ impl RowEncoder {
 
     /// Rejects null if the server would replace it with a default against the user's setting.
     pub fn check_null(&self, declared: &ColumnType) -> Result<(), Mismatch> {
-        if self.fills_defaults || declared.accepts_null() { Ok(()) } else { Err(Mismatch::Null) }
+        if self.rejects_nulls && !declared.accepts_null() { Err(Mismatch::Null) } else { Ok(()) }
     }
 
     fn members<'a>(&self, schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Member<'a>>> {
@@ -288,7 +290,8 @@ mod tests {
     #[test]
     fn nulls_are_kept_or_rejected_if_defaults_do_not_replace_them() {
         let write = |kind| {
-            written(&mut RowEncoder::default(), kind, r#""type":"int32","default":7"#, "null")
+            let mut encoder = RowEncoder { rejects_nulls: true, ..RowEncoder::default() };
+            written(&mut encoder, kind, r#""type":"int32","default":7"#, "null")
         };
         assert_eq!(write("LowCardinality(Nullable(Int32))").as_deref(), Ok(r#"{"c":null}"#));
         assert!(write("Int32").unwrap_err().message.contains("not Nullable"));

@@ -47,8 +47,8 @@ impl fmt::Display for Mismatch {
                  with the TimestampConverter transform"
             }
             Mismatch::Null => {
-                "is null, but its column is not Nullable; hint: change the column, or set \
-                 replace.null.with.default=true"
+                "is null, but its column is not Nullable; hint: change the column, or remove \
+                 replace.null.with.default=false"
             }
         })
     }

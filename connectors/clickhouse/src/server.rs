@@ -269,14 +269,19 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
     let is_row_error = ROW_ERROR_PHRASES.iter().any(|words| text.contains(words)) && !is_transient;
     let is_in_view = text.contains(IN_VIEW) && !is_row_error;
     let is_data_error = ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE);
+    // The server's message quotes the rows.
+    let summary = format!("{server} rejected a row with error code {code}{}", error_name(&text));
     if is_data_error && is_in_view {
-        let error = ConnectError::data(format!(
-            "a materialized view rejected an insert whose rows may already be in the table: \
-             {message}; hint: make the view accept every row, such as with toInt32OrNull"
-        ));
+        let in_view = |cause: &str| {
+            format!(
+                "a materialized view rejected an insert whose rows may already be in the table: \
+                 {cause}; hint: make the view accept every row, such as with toInt32OrNull"
+            )
+        };
+        let error = ConnectError::data(in_view(&summary)).with_sensitive_message(in_view(&message));
         StatementError::View { error, is_chained: text.matches(IN_VIEW).count() > 1 }
     } else if is_data_error {
-        StatementError::Rows(ConnectError::data(message))
+        StatementError::Rows(ConnectError::data(summary).with_sensitive_message(message))
     } else if MISSING.contains(&code) && !is_in_view {
         StatementError::Missing(ConnectError::retriable(message).into())
     } else if is_transient {
@@ -284,6 +289,17 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
     } else {
         StatementError::Other(ConnectError::connect(message).into())
     }
+}
+
+/// Returns the name with which current servers end an error, such as ` (CANNOT_PARSE_TEXT)`.
+fn error_name(text: &str) -> &str {
+    let name = || {
+        let (before, _) = text.rsplit_once(" (version ")?;
+        let name = &before[before.rfind(" (")?..];
+        let letters = name.strip_prefix(" (")?.strip_suffix(')')?;
+        letters.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_').then_some(name)
+    };
+    name().unwrap_or_default()
 }
 
 fn quoted((database, name): &Table) -> String {
@@ -307,6 +323,15 @@ fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn row_errors_quote_the_row_only_on_request() {
+        let body = "Code: 6. Cannot parse 'xyzzy'. (CANNOT_PARSE_TEXT) (version 25.3 (official))";
+        let response = Response::builder().status(400).body(Bytes::from(body)).expect("valid");
+        let error = AttemptError::from(classify_error("h:1", &response)).error;
+        assert_eq!(error.message, "h:1 rejected a row with error code 6 (CANNOT_PARSE_TEXT)");
+        assert!(error.revealed().message.contains("xyzzy"));
+    }
 
     #[test]
     fn errors_are_classified_by_code() {

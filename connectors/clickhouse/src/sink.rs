@@ -1,7 +1,8 @@
 //! The ClickHouse sink connector and its task.
 //!
 //! Each batch is converted to a queue of inserts once. A retry sends only the rest of the queue,
-//! with the same deduplication tokens.
+//! with the same deduplication tokens. After a crash, the worker repeats each partition's part of
+//! the batch exactly, which gives the same inserts and tokens again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -19,7 +20,9 @@ use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use sha2::{Digest as _, Sha256};
 
 use crate::columns::Column;
-use crate::config::{CONNECTION_PROPERTIES, SKIP_UNKNOWN, SinkConfig, Table, definition};
+use crate::config::{
+    CONNECTION_PROPERTIES, REPLACE_NULL, SKIP_UNKNOWN, SinkConfig, Table, definition,
+};
 use crate::rows::{JSON, RowEncoder};
 use crate::server::{Server, StatementError};
 use crate::warnings::{FieldWarnings, warn_about_settings};
@@ -143,6 +146,10 @@ impl SinkTask for ClickHouseTask {
         })
     }
 
+    fn needs_stable_batches(&self) -> bool {
+        true
+    }
+
     fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
         self.topic_ids.insert(Arc::clone(&partition.topic), topic_id.to_owned());
     }
@@ -174,7 +181,7 @@ impl ClickHouseTask {
     ) -> Result<(), AttemptError> {
         if self.queue.is_empty() {
             let tables = self.tables(records).await?;
-            self.prepare(records, tables);
+            self.prepare(records, positions, tables);
         }
         while let Some(mut insert) = self.queue.pop_front() {
             let rows = insert.rows.iter().map(|(_, row)| row.as_slice());
@@ -224,7 +231,8 @@ impl ClickHouseTask {
             };
             let encoder = RowEncoder {
                 validates: !self.config.settings.flag("bypassSchemaValidation"),
-                fills_defaults: self.config.settings.flag("replace.null.with.default"),
+                fills_defaults: self.config.settings.flag(REPLACE_NULL),
+                rejects_nulls: self.config.rejects_nulls,
                 allowed: self.server.allowances().await?,
                 ..RowEncoder::default()
             };
@@ -233,7 +241,12 @@ impl ClickHouseTask {
         Ok(tables)
     }
 
-    fn prepare(&mut self, records: &[ConnectRecord], mut tables: Tables<'_>) {
+    fn prepare(
+        &mut self,
+        records: &[ConnectRecord],
+        positions: &[RecordPosition],
+        mut tables: Tables<'_>,
+    ) {
         self.rejected.clear();
         let splits = !self.config.settings.flag("ignorePartitionsWhenBatching");
         let text_format = self.config.text_format();
@@ -247,7 +260,8 @@ impl ClickHouseTask {
                 }
                 _ => (JSON, encoder.row(columns, &record.value)),
             };
-            let group = (record.topic.as_str(), record.partition.filter(|_| splits), format);
+            let origin = splits.then(|| (&positions[index].topic, positions[index].partition));
+            let group = (record.topic.as_str(), origin, format);
             match row {
                 Ok(row) => groups.entry(group).or_default().push((index, row)),
                 Err(error) => self.rejected.push((index, error)),

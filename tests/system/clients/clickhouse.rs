@@ -185,11 +185,30 @@ fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
     platform.write("rows", rows(400..500, ""));
     clickhouse.server.restart();
     clickhouse.expect("SELECT uniqExact(id) FROM rows", "500");
+
+    // A batch that a crash interrupts keeps its boundaries, and no earlier batch is repeated.
+    let offsets =
+        |platform: &Platform| platform.worker().send("GET", "/connectors/rows/offsets", None).1;
+    until(|| offsets(&platform), |offsets| offsets.contains(r#""kafka_offset":504"#));
+    assert_eq!(clickhouse.query("DROP TABLE rows"), "");
+    let failures = || clickhouse.server.log().matches("Code: 60").count();
+    let worker = platform.worker();
+    worker.send("PUT", "/connectors/rows/stop", None);
+    worker.wait_for_states("rows", "STOPPED");
     platform.write("rows", rows(500..600, ""));
+    let before = failures();
+    worker.send("PUT", "/connectors/rows/resume", None);
+    until_true("the insert has failed", || failures() > before);
     platform.kill_worker();
     platform.write("rows", rows(600..700, ""));
+    // Each insert of this table is one block.
+    assert_eq!(clickhouse.query("CREATE TABLE rows (id UInt16) ENGINE Memory"), "");
     platform.start_worker();
-    clickhouse.expect("SELECT uniqExact(id) FROM rows", "700");
+    clickhouse.expect("SELECT count(), uniqExact(id), min(id) FROM rows", "200 200 500");
+    assert_eq!(
+        clickhouse.query("SELECT blockSize() FROM rows WHERE ignore(id) = 0 LIMIT 1"),
+        "100"
+    );
     platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
 }
 
@@ -230,9 +249,7 @@ fn rows_are_not_duplicated_or_altered_unnoticed() {
     let order = r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"},
         {"field":"discount","type":"int32","optional":true,"default":10}]},"payload":{"id":1,"discount":null}}"#;
     platform.write("orders", [("key", order)]);
-    let nulls = "value.converter.schemas.enable=true
-        value.converter.replace.null.with.default=false
-        replace.null.with.default=false";
-    platform.configure("orders", &format!("{}\n{nulls}", clickhouse.sink("orders")));
+    let schemas = "value.converter.schemas.enable=true";
+    platform.configure("orders", &format!("{}\n{schemas}", clickhouse.sink("orders")));
     clickhouse.expect("SELECT discount FROM orders", r"\N");
 }

@@ -4,6 +4,7 @@ mod dead_letters;
 mod errors;
 mod plan;
 mod positions;
+mod replays;
 mod reporter;
 mod sink;
 mod source;

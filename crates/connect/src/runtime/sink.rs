@@ -25,6 +25,7 @@ use super::errors::{
     ErrorPolicy, FailedRecord, RETRY, RecordFailure, Stage, report_retry, with_causes,
 };
 use super::positions::{with_positions, with_stage};
+use super::replays::{self, Replays};
 use super::reporter::Reporter;
 use super::stages::Stages;
 use super::{Context, TaskSpec, TaskTarget};
@@ -42,6 +43,7 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 const PUT: &str = "sink put";
 const TICK: &str = "sink tick";
 const COMMIT: &str = "sink offset commit";
+const BOUNDS: &str = "sink batch boundaries";
 
 /// State that the consumer's listener shares with the task.
 #[derive(Default)]
@@ -86,6 +88,9 @@ struct SinkRunner {
     batch: Vec<ConnectRecord>,
     /// The original consumed record for each record in `batch`.
     origins: Vec<ConsumerRecord>,
+    /// Whether the sink has seen `batch`, which must then not grow.
+    is_offered: bool,
+    replays: Replays,
     /// Offsets after `batch` and after skipped records.
     reached: BTreeMap<TopicPartition, i64>,
     /// Topics that `topics.regex` has matched.
@@ -138,6 +143,8 @@ pub async fn run(
         unconverted: VecDeque::new(),
         batch: Vec::new(),
         origins: Vec::new(),
+        is_offered: false,
+        replays: Replays::default(),
         reached: BTreeMap::new(),
         matched: Arc::default(),
         assigned: BTreeSet::new(),
@@ -221,7 +228,9 @@ impl SinkRunner {
             }
             loop {
                 // While records are waiting, poll with paused partitions to stay in the group.
-                let is_waiting = !self.batch.is_empty() || !self.unconverted.is_empty();
+                let is_waiting = !self.batch.is_empty()
+                    || !self.unconverted.is_empty()
+                    || !self.replays.unknown().is_empty();
                 self.set_paused(target == TaskTarget::Pause || is_waiting)?;
                 let timeout = if is_waiting { RETRY_BACKOFF } else { POLL_TIMEOUT };
                 let polled = tokio::select! {
@@ -234,12 +243,16 @@ impl SinkRunner {
                 };
                 self.handle_discontinuities();
                 self.follow_assignment(&mut *task).await?;
-                self.convert_records(&mut *task, polled).await?;
+                let polled = self.restore_batches(polled).await?;
+                self.unconverted.extend(polled);
+                if !self.is_offered {
+                    self.convert_records(&mut *task).await?;
+                }
                 if target == TaskTarget::Run {
                     self.deliver(&mut *task).await?;
                     self.tick(&mut *task).await?;
                 }
-                self.commit_if_due();
+                self.commit_if_due(task.needs_stable_batches());
             }
         }
     }
@@ -288,12 +301,16 @@ impl SinkRunner {
         self.batch.retain(|_| origins.next().unwrap_or(false));
         self.origins.retain(is_read);
         self.unconverted.retain(is_read);
+        self.replays.retain(is_kept);
         let lost: Vec<SinkPartition> =
             self.assigned.iter().filter(|key| !is_kept(key)).map(to_sink_partition).collect();
         let is_new =
             |key: &&TopicPartition| !self.assigned.contains(*key) || revoked.contains(*key);
         let added: Vec<SinkPartition> =
             assigned.iter().filter(is_new).map(to_sink_partition).collect();
+        if task.needs_stable_batches() {
+            assigned.iter().filter(is_new).for_each(|key| self.replays.assign(key.clone()));
+        }
         for key in &lost {
             self.accepted.remove(key);
             self.committable.remove(key);
@@ -302,6 +319,62 @@ impl SinkRunner {
         let matched: Vec<String> = self.matched.lock().iter().cloned().collect();
         task.topics_matched(&matched);
         task.assigned(&added, &lost).await.map_err(unrecoverable)
+    }
+
+    /// Returns the records that can be delivered, so that a batch that was interrupted before the
+    /// assignment keeps its boundaries.
+    async fn restore_batches(
+        &mut self,
+        polled: Vec<ConsumerRecord>,
+    ) -> Result<Vec<ConsumerRecord>, ConnectError> {
+        if self.replays.is_empty() {
+            return Ok(polled);
+        }
+        let mut ready = self.replays.hold(polled, Instant::now());
+        let unknown = self.replays.unknown();
+        if !unknown.is_empty() {
+            match self.consumer.committed(&unknown).await {
+                Ok(committed) => {
+                    resolve(BOUNDS);
+                    for (key, offset) in committed {
+                        let metadata = offset.map(|offset| offset.metadata).unwrap_or_default();
+                        self.replays.set_metadata(&key, &metadata);
+                    }
+                }
+                Err(error) => retrying(BOUNDS, format!("cannot read offsets, will retry: {error}")),
+            }
+        }
+        let position = |key: &TopicPartition| self.consumer.position(key).now_or_never()?.ok();
+        for (key, offset) in self.replays.release(&mut ready, position, Instant::now()) {
+            self.consumer.seek(&key, offset).map_err(client_error)?;
+        }
+        Ok(ready)
+    }
+
+    /// Commits the boundaries of the batch, and returns whether that succeeded.
+    async fn commit_bounds(&mut self) -> bool {
+        // If an earlier commit were repeated later, it would replace the boundaries.
+        if let Some((commit, offsets)) = self.commit.take()
+            && let Err(error) = commit.await
+        {
+            self.commit_failed(offsets, &error);
+        }
+        let bounds = replays::bounds(&self.origins).into_iter().map(|(partition, offset)| {
+            let topic_id = self.topic_ids.get(&partition).copied().unwrap_or_default();
+            TopicOffset { partition, topic_id, offset }
+        });
+        let bounds: Vec<TopicOffset> = bounds.collect();
+        if let Err(error) = self.consumer.commit_topic_offsets(&bounds).await {
+            if error.code() != Some(ErrorCode::RebalanceInProgress) {
+                retrying(PUT, format!("cannot commit offsets before a batch, will retry: {error}"));
+            }
+            return false;
+        }
+        let mut delivered = self.delivered.lock();
+        for bound in &bounds {
+            delivered.offsets.remove(&bound.partition);
+        }
+        true
     }
 
     /// Calls `SinkTask::tick` if it is due.
@@ -345,16 +418,11 @@ impl SinkRunner {
     }
 
     /// Converts and transforms the polled records, up to one that must wait for a retry.
-    async fn convert_records(
-        &mut self,
-        sink: &mut dyn SinkTask,
-        polled: Vec<ConsumerRecord>,
-    ) -> Result<(), ConnectError> {
+    async fn convert_records(&mut self, sink: &mut dyn SinkTask) -> Result<(), ConnectError> {
         let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
         let mut topic_id = None;
-        self.unconverted.extend(polled);
         while let Some(record) = self.unconverted.pop_front() {
             if last.as_ref().is_none_or(|(key, _)| !is_in_partition(&record, key)) {
                 let key = record.topic_partition();
@@ -421,6 +489,13 @@ impl SinkRunner {
 
     async fn deliver(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
         if !self.batch.is_empty() {
+            if task.needs_stable_batches()
+                && !self.is_offered
+                && !(self.unconverted.is_empty() && self.commit_bounds().await)
+            {
+                return Ok(());
+            }
+            self.is_offered = true;
             let position = |origin: &ConsumerRecord| RecordPosition {
                 topic: Arc::clone(&origin.topic),
                 partition: origin.partition,
@@ -445,6 +520,7 @@ impl SinkRunner {
         }
         // The batch has been delivered, or its partitions have been revoked.
         resolve(PUT);
+        self.is_offered = false;
         if self.reached.is_empty() {
             return Ok(());
         }
@@ -487,7 +563,7 @@ impl SinkRunner {
         std::mem::take(&mut self.delivered.lock().offsets).into_values().collect()
     }
 
-    fn commit_if_due(&mut self) {
+    fn commit_if_due(&mut self, is_immediate: bool) {
         if let Some((mut commit, offsets)) = self.commit.take() {
             match (&mut commit).now_or_never() {
                 Some(Ok(())) => resolve(COMMIT),
@@ -498,7 +574,8 @@ impl SinkRunner {
                 }
             }
         }
-        if self.committed_at.elapsed() < self.context.config.offset_flush_interval {
+        let interval = self.context.config.offset_flush_interval;
+        if !is_immediate && self.committed_at.elapsed() < interval {
             return;
         }
         self.committed_at = Instant::now();
