@@ -81,7 +81,12 @@ pub fn record_error(
     if let Some(error) = errors.iter().find(|error| cause(error) != Cause::Command) {
         return Err(connection.server_error(error));
     }
-    Ok(errors.first().map(|error| ConnectError::data(format!("Redis refused the record: {error}"))))
+    Ok(errors.first().map(|error| {
+        let message = format!("Redis refused the record: {error}");
+        // A quoted part can be the key.
+        let unquoted = message.split(" '").next().unwrap_or_default();
+        ConnectError::data(unquoted).with_sensitive_message(&message)
+    }))
 }
 
 fn append(pipeline: &mut Pipeline, writes: &[Write]) {

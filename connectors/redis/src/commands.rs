@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 use redis::{Cmd, cmd};
@@ -63,7 +64,7 @@ pub fn commands(
                 ));
             }
         },
-        Target::Json => commands.push("JSON.SET", &[key, b"$", &json(config, record)?]),
+        Target::Json => write_json(&mut commands, key, config, placeholders, record)?,
         Target::List(command) => commands.push(command, &[key, &member(record)?]),
         Target::Set => commands.push("SADD", &[key, &member(record)?]),
         Target::SortedSet => commands.push("ZADD", &[key, &number(value)?, &member(record)?]),
@@ -125,14 +126,39 @@ fn time(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     }
 }
 
-fn json<'a>(config: &SinkConfig, record: &'a ConnectRecord) -> Result<Text<'a>, ConnectError> {
+/// Replaces a document, or sets its fields one by one if the record lacks an unchanged value.
+fn write_json(
+    commands: &mut Commands,
+    key: &[u8],
+    config: &SinkConfig,
+    placeholders: &Placeholders,
+    record: &ConnectRecord,
+) -> Result<(), ConnectError> {
     let value = &record.value.value;
     if matches!(value, Value::String(_) | Value::Bytes(_)) {
-        return Ok(text(value));
+        commands.push("JSON.SET", &[key, b"$", &text(value)]);
+        return Ok(());
     }
     let converter = JsonConverter::without_schemas(false).keeping_nulls(!config.fills_defaults);
     let json = converter.to_json(record.value.schema.as_deref(), value)?;
-    Ok(Cow::Owned(json.to_string().into_bytes()))
+    let is_sent = |(name, member): &&(String, Json)| match value {
+        Value::Struct(row) => !row
+            .schema
+            .field(name)
+            .is_some_and(|(index, schema)| placeholders.is_placeholder(schema, &row.values[index])),
+        _ => member.as_str() != Some(PLACEHOLDER),
+    };
+    let sent = Vec::from_iter(json.members().iter().filter(is_sent));
+    if sent.len() == json.members().len() {
+        commands.push("JSON.SET", &[key, b"$", json.to_string().as_bytes()]);
+        return Ok(());
+    }
+    commands.push("JSON.SET", &[key, b"$", b"{}", b"NX"]);
+    for (name, member) in sent {
+        let path = format!("$[{}]", Json::from(name.as_str()));
+        commands.push("JSON.SET", &[key, path.as_bytes(), member.to_string().as_bytes()]);
+    }
+    Ok(())
 }
 
 /// Returns the fields of a struct or map, except for unavailable-value placeholders (`placeholders`). Null
@@ -270,7 +296,15 @@ mod tests {
         for (settings, key, value, expected) in [
             ("", Value::Null, row(), "XADD t * a 1"),
             ("type=HASH key.ttl=9", text("k"), row(), "HSET t:k a 1 HDEL t:k b EXPIRE t:k 9"),
-            ("type=HASH", Value::Int32(7), marked, "HSET t:7 a 1"),
+            ("type=HASH", Value::Int32(7), marked.clone(), "HSET t:7 a 1"),
+            // `words` leaves out the path of the field, which begins with a dollar sign.
+            ("type=JSON", Value::Int32(7), marked, "JSON.SET t:7 $ {} NX JSON.SET t:7 1"),
+            (
+                "",
+                Value::Null,
+                Value::Map(vec![(text("at"), Value::Date(1050))]),
+                "XADD t * at Thu Jan 01 00:00:01.050 UTC 1970",
+            ),
             ("type=JSON keyspace=", text("k"), row(), r#"JSON.SET k $ {"a":1,"b":null}"#),
             (
                 "command=JSONSET key=x${topic} separator=/",

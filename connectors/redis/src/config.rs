@@ -1,4 +1,4 @@
-//! The sink's settings, with the names and defaults of Redis's official connector. Performs no I/O.
+//! The sink's settings, with the names of Redis's official connector. Performs no I/O.
 
 use std::time::Duration;
 
@@ -164,9 +164,13 @@ fn write_keys() -> Vec<ConfigKey> {
             .or("-1"),
         flag("replace.null.with.default", "Whether to replace null with the field's default."),
         flag("redis.multiexec", "Write each batch between MULTI and EXEC."),
-        ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Number of replicas that must acknowledge a batch before it is considered written.")
-            .or("0")
-            .check(checks::at_least_zero),
+        ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Number of replicas that must acknowledge a batch before it is considered written. By \
+             default, these are the replicas that have been keeping up.")
+            .or_null()
+            .check(|name, value| match value {
+                ConfigValue::Null => Ok(()),
+                _ => checks::at_least_zero(name, value),
+            }),
         ConfigKey::new("redis.wait.timeout", ConfigType::Long, "Timeout in milliseconds for each attempt to wait for the replicas.")
             .or("1000")
             .check(checks::at_least_zero),
@@ -185,7 +189,8 @@ pub struct SinkConfig {
     /// `replace.null.with.default`
     pub fills_defaults: bool,
     pub is_transactional: bool,
-    pub replicas: i64,
+    /// `None` requires the replicas that are in sync.
+    pub replicas: Option<i64>,
     pub replicas_timeout: Duration,
 }
 
@@ -227,7 +232,7 @@ impl SinkConfig {
             time_to_live_seconds: settings.number(TIME_TO_LIVE).filter(|seconds| *seconds > 0),
             fills_defaults: settings.flag("replace.null.with.default"),
             is_transactional: settings.flag("redis.multiexec"),
-            replicas: number("redis.wait.replicas"),
+            replicas: settings.number("redis.wait.replicas"),
             replicas_timeout: match number("redis.wait.timeout") {
                 // Redis would wait forever, and the task could not be stopped.
                 0 => timeout,

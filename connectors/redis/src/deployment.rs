@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use futures_util::StreamExt as _;
-use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Address;
@@ -109,25 +108,14 @@ impl Deployment {
         }
     }
 
-    /// Waits for the configured number of replicas. If too few have acknowledged the last batch,
-    /// returns the affected primary and the number that did.
-    ///
-    /// # Errors
-    /// Fails if a connection is lost or a server is no longer a primary.
-    pub async fn await_replicas(
-        &self,
-        config: &SinkConfig,
-    ) -> Result<Option<(Address, i64)>, ConnectError> {
-        let connections = match self {
-            _ if config.replicas == 0 => return Ok(None),
+    /// Returns the connections on which the last batch was sent.
+    pub fn written(&self) -> Vec<&Connection> {
+        match self {
             Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. } => {
                 vec![connection]
             }
             Deployment::Cluster(cluster) => cluster.written(),
-        };
-        let waits: Vec<_> =
-            connections.into_iter().map(|connection| count_replicas(connection, config)).collect();
-        Ok(try_join_all(waits).await?.into_iter().find(|(_, count)| *count < config.replicas))
+        }
     }
 
     /// Returns the new primary if a sentinel reports that the primary has changed.
@@ -158,17 +146,6 @@ impl Deployment {
             }
         };
         Ok((named != primary.address).then_some(named))
-    }
-}
-
-async fn count_replicas(
-    connection: &Connection,
-    config: &SinkConfig,
-) -> Result<(Address, i64), ConnectError> {
-    let timeout_ms = config.replicas_timeout.as_millis().to_string();
-    match connection.run(cmd("WAIT").arg(config.replicas).arg(timeout_ms)).await? {
-        Value::Int(count) => Ok((connection.address.clone(), count)),
-        _ => Err(connection.malformed()),
     }
 }
 

@@ -14,6 +14,7 @@
 //! - `deployment`: finds the servers to write to
 //! - `cluster`: routes keys to the primaries of a cluster
 //! - `batch`: writes records to one server, as a pipeline or transaction
+//! - `replicas`: waits until replicas have a batch
 //! - `connection`: one authenticated connection
 //! - `stream`: a socket that limits the size of replies
 //! - `errors`: classifies server errors; no I/O
@@ -25,6 +26,7 @@ mod config;
 mod connection;
 mod deployment;
 mod errors;
+mod replicas;
 mod server;
 mod sink;
 mod stream;

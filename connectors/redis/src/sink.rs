@@ -19,6 +19,7 @@ use crate::commands::commands;
 use crate::config::{SinkConfig, definition};
 use crate::connection::Transport;
 use crate::deployment::Deployment;
+use crate::replicas::Replicas;
 use crate::server::URI;
 
 /// Backoff after the first failure.
@@ -82,6 +83,7 @@ struct RedisTask {
     placeholders: Placeholders,
     deployment: Option<Deployment>,
     known_nodes: BTreeSet<Address>,
+    replicas: Replicas,
     backoff: Backoff,
     rejected: RejectedRecords,
     /// Whether the batch has been written on the open connections and only awaits confirmation from
@@ -140,6 +142,7 @@ impl RedisTask {
             placeholders: Placeholders::new(PLACEHOLDER),
             deployment: None,
             known_nodes: BTreeSet::new(),
+            replicas: Replicas::default(),
             backoff: Backoff::new(INITIAL_BACKOFF, None),
             rejected: Vec::new(),
             awaits_confirmation: false,
@@ -168,7 +171,7 @@ impl RedisTask {
             rejected.sort_by_key(|(index, _)| *index);
             self.rejected = rejected;
         }
-        let missing = deployment.await_replicas(config).await?;
+        let shortfall = self.replicas.confirm(&deployment.written(), config).await?;
         let new_primary = deployment.new_primary(&self.transport, &config.server).await;
         if let Ok(Some(address)) = &new_primary {
             // The connections are dropped, so the next attempt writes the batch to the new primary.
@@ -177,17 +180,8 @@ impl RedisTask {
             )));
         }
         self.deployment = Some(deployment);
-        if let Err(error) = new_primary {
-            self.awaits_confirmation = true;
-            return Err(error);
-        }
-        if let Some((address, replicas)) = missing {
-            self.awaits_confirmation = true;
-            return Err(ConnectError::retriable(format!(
-                "{replicas} replicas of Redis at {address} have the records, and redis.wait.replicas is {}",
-                config.replicas
-            )));
-        }
-        Ok(())
+        let unconfirmed = new_primary.err().or(shortfall);
+        self.awaits_confirmation = unconfirmed.is_some();
+        unconfirmed.map_or(Ok(()), Err)
     }
 }

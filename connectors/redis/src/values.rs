@@ -41,11 +41,17 @@ pub fn field_text<'a>(schema: Option<&Schema>, value: &'a Value) -> Result<Text<
     {
         return Ok(Cow::Owned(long_decimal::text(unscaled, scale).into_bytes()));
     }
+    if let Value::Date(ms) = value
+        && has_milliseconds(value)
+    {
+        // Java's format, which ends with the zone and the year, has no milliseconds.
+        let fraction = format!(".{:03} UTC", ms.rem_euclid(1000));
+        return Ok(Cow::Owned(value.to_string().replace(" UTC", &fraction).into_bytes()));
+    }
     if contains(value, has_milliseconds) {
         ottla_connect_warnings::warn(
             "times",
-            "times are written without their milliseconds; hint: convert them with the \
-             TimestampConverter transform",
+            "nested times are written without their milliseconds; hint: use the Flatten transform",
         );
     }
     complete_text(value)

@@ -118,6 +118,37 @@ fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
     platform.worker().wait_for_states("sink", "RUNNING,RUNNING");
 }
 
+#[test]
+fn a_batch_that_the_promoted_replica_lacks_is_written_again() {
+    let Some(primary) = Redis::start(FAST_SYNC) else { return };
+    let replica = Redis::start(&format!("{FAST_SYNC}\nreplicaof 127.0.0.1 {}", primary.0.port))
+        .expect("installed");
+    primary.await_text("INFO replication", "state=online");
+    primary.expect("SET streamed 1", "OK");
+    replica.expect("GET streamed", "1");
+    let platform = Platform::start(&["t"]);
+    let sink = format!("{}\nredis.type=STRING\n{STRING_CONVERTERS}", primary.sink("t"));
+    platform.configure("sink", &sink);
+    // A third call shows that the task has counted the replica, even if its first attempt failed.
+    let early = ["wait:calls=1,", "wait:calls=2,"];
+    until(
+        || {
+            write_keys(&platform, 0..1, "before");
+            primary.query("INFO commandstats")
+        },
+        |calls| calls.contains("wait:calls=") && !early.iter().any(|few| calls.contains(few)),
+    );
+
+    replica.expect("REPLICAOF NO ONE", "OK");
+    write_keys(&platform, 0..1, "after");
+    primary.expect("GET t:0", "after");
+    let status = || platform.worker().send("GET", "/connectors/sink/status", None).1;
+    until(status, |status| status.contains("0 of 1 replicas"));
+    // The operator points the task at the new primary.
+    platform.configure("sink", &format!("{sink}\nredis.uri=redis://{}", replica.address()));
+    replica.expect("GET t:0", "after");
+}
+
 /// A cluster node that redirects clients to its TLS port.
 struct ClusterNode {
     redis: Redis,
