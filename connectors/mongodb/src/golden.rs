@@ -132,8 +132,8 @@ fn field_names_are_not_taken_for_operators_or_paths() {
 #[test]
 fn null_becomes_the_default_only_if_the_setting_says_so() {
     let value = r#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32","optional":true,"default":7}]},"payload":{"n":null}}"#;
-    assert!(sink("", "null", value).contains(r#""n": 7"#));
-    assert!(sink("replace.null.with.default=false", "null", value).contains(r#""n": null"#));
+    assert!(sink("replace.null.with.default=true", "null", value).contains(r#""n": 7"#));
+    assert!(sink("", "null", value).contains(r#""n": null"#));
 }
 
 #[test]

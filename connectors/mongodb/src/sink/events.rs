@@ -6,7 +6,8 @@ use super::literal_names::{Edit, ROOT, edited, pipeline, steps};
 use super::writes::Write;
 use crate::bson::{Bson, Document};
 
-/// Returns the writes for an event. Collection-level events produce no writes.
+/// Returns the writes for an event. Collection-level events produce no writes, because the source
+/// follows them with events for the affected documents.
 ///
 /// # Errors
 /// Fails if the document is not a change stream event.
@@ -23,14 +24,7 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
         ("update", Ok(document)) => Ok(vec![Write::replace(key?, document, false)?]),
         ("update", Err(_)) => updates(key?, &part("updateDescription")?),
         ("delete", _) => Ok(vec![Write::delete(key?)?]),
-        _ => {
-            ottla_connect_warnings::skipped(
-                "collection events",
-                "skipped an event that does not change an individual document, such as the drop \
-                 or rename of a collection",
-            );
-            Ok(Vec::new())
-        }
+        _ => Ok(Vec::new()),
     }
 }
 

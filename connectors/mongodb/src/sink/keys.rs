@@ -177,8 +177,7 @@ fn document_keys() -> Vec<ConfigKey> {
             "field.renamer.mapping",
             "JSON array of objects with oldName, such as value.a, and newName, for RenameByMapping.",
         ),
-        flag("replace.null.with.default", "Whether to replace null with the field's default.")
-            .or("true"),
+        flag("replace.null.with.default", "Whether to replace null with the field's default."),
         unsupported!(
             "field.value.transformer",
             "transformers are Java classes, which cannot run here"

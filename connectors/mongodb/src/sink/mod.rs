@@ -1,7 +1,7 @@
 //! The MongoDB sink, which writes records as documents.
 
 pub(super) mod config;
-mod documents;
+pub(super) mod documents;
 mod events;
 pub(super) mod keys;
 mod literal_names;

@@ -36,6 +36,7 @@ const RECORD_ERROR_CODES: [i64; 4] = [15, 22, 73, 10334];
 /// Write error codes that any record would get: unauthorized, or an Atlas limit.
 const FATAL_WRITE_CODES: [i64; 2] = [13, 8000];
 const DUPLICATE_KEY: i64 = 11000;
+const FAILED_VALIDATION: i64 = 121;
 
 /// MongoDB's `MongoSinkConnector`.
 pub struct MongoSink;
@@ -303,7 +304,19 @@ impl MongoTask {
 
     /// Rejects a write's record, and returns the number of writes up to and including that write.
     fn reject(&mut self, index: usize, failure: MongoError) -> usize {
-        self.rejected.push((self.queue[index].record, ConnectError::data(failure.error.message)));
+        let QueuedWrite { record, namespace: (database, collection), .. } = &self.queue[index];
+        let meaning = match failure.code {
+            DUPLICATE_KEY => " (duplicate key)",
+            FAILED_VALIDATION => " (failed validation)",
+            _ => "",
+        };
+        // The server's message can quote the document.
+        let message = format!(
+            "{database}.{collection} rejected a record with error {}{meaning}",
+            failure.code
+        );
+        let error = ConnectError::data(message).with_sensitive_message(failure.error.message);
+        self.rejected.push((*record, error));
         index + 1
     }
 
@@ -317,7 +330,6 @@ impl MongoTask {
             match (self.config.for_topic(topic).tolerates_errors, self.worker_tolerates_errors) {
                 (Some(false), true) => return Err(error),
                 (Some(true), false) => {
-                    // The reason may quote the record, so it appears only in the log.
                     tracing::warn!(topic, partition, offset, %error, "record is invalid");
                     ottla_connect_warnings::skipped(
                         &format!("records of {topic}"),

@@ -12,7 +12,7 @@ use ottla_connectors_common::regex::lenient_pattern;
 
 use super::fragments::SPLIT_STAGE;
 use super::stream::REDUCING_STAGES;
-use crate::bson::{Bson, Document};
+use crate::bson::{Bson, Document, Style};
 use crate::client::Uri;
 use crate::keys::{invalid_value, object, objects};
 
@@ -21,8 +21,9 @@ pub struct SourceConfig {
     /// Empty to watch all databases.
     pub database: String,
     pub collection: String,
-    /// `None` if there is no initial snapshot.
+    /// `None` if `startup.mode` rules out all snapshots.
     pub copy: Option<SnapshotConfig>,
+    pub has_initial_snapshot: bool,
     pub batch_size: i64,
     pub await_time: Duration,
     /// Whether the task continues when its resume point is no longer in the oplog.
@@ -35,9 +36,9 @@ pub struct SourceConfig {
     start_time: Option<Bson>,
 }
 
-/// Settings for `copy_existing`.
+/// Settings for snapshots.
 pub struct SnapshotConfig {
-    pub namespaces: Regex,
+    namespaces: Regex,
     pipeline: Vec<Document>,
     allows_disk_use: bool,
 }
@@ -66,13 +67,16 @@ impl SourceConfig {
         if database.is_empty() && !collection.is_empty() {
             return Err(invalid_value(settings, "collection", "It needs a database"));
         }
-        let copies = match non_empty_text(settings, "startup.mode") {
+        let mode = non_empty_text(settings, "startup.mode");
+        let has_initial_snapshot = match mode {
             Some(_) => is_set_to(settings, "startup.mode", "copy_existing"),
             None => settings.flag("copy.existing"),
         };
+        let copies = has_initial_snapshot || mode.is_none();
         let sizes = ["batch.size", "poll.max.batch.size"].map(|key| settings.number(key));
         Ok(SourceConfig {
             copy: copies.then(|| SnapshotConfig::new(settings)).transpose()?,
+            has_initial_snapshot,
             batch_size: sizes.into_iter().flatten().filter(|size| *size > 0).min().unwrap_or(1),
             await_time: duration(settings, "poll.await.time.ms"),
             tolerates_gaps: is_set_to(settings, "mongo.errors.tolerance", "all"),
@@ -84,6 +88,19 @@ impl SourceConfig {
             database,
             collection,
         })
+    }
+
+    /// Returns whether the change stream covers the collection with this `ns`.
+    pub fn watches(&self, name: &Document) -> bool {
+        let matches =
+            |field, own: &str| name.text(field).is_some_and(|part| own.is_empty() || part == own);
+        matches("db", &self.database) && matches("coll", &self.collection)
+    }
+
+    /// Returns whether the pipeline selects events by their type, and may thus exclude deletes.
+    pub fn filters_operations(&self) -> bool {
+        let mut filters = self.pipeline.iter().filter_map(|stage| stage.document("$match"));
+        filters.any(|filter| filter.to_json(Style::Relaxed).contains("operationType"))
     }
 
     /// Clears the configured start time once it is no longer in the oplog.
@@ -169,6 +186,10 @@ impl SourceConfig {
 }
 
 impl SnapshotConfig {
+    pub fn includes(&self, database: &str, collection: &str) -> bool {
+        self.namespaces.is_match(format!("{database}.{collection}").as_str()).unwrap_or(false)
+    }
+
     fn new(settings: &Settings) -> Result<SnapshotConfig, ConnectError> {
         let key = |older: &str| {
             let newer = format!("startup.mode.{older}");

@@ -1,4 +1,4 @@
-//! The initial snapshot (`copy_existing`), which reads existing documents one collection at a time.
+//! Snapshots, which read existing documents one collection at a time.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use crate::client::{Connection, Cursor, MongoError};
 /// System databases, which change streams do not cover.
 const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
-/// The progress of an initial snapshot.
+/// The progress of a snapshot. The default covers all watched collections.
 #[derive(Default)]
 pub struct Snapshot {
     /// The remaining namespaces, starting with the current one; `None` until they have been listed.
@@ -18,6 +18,16 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Returns the snapshot of the collection with this `ns`, unless the settings exclude it.
+    pub fn of_renamed(config: &SourceConfig, name: &Document) -> Option<Snapshot> {
+        let database = name.text("db")?;
+        let collection = name.text("coll")?;
+        config.copy.as_ref()?.includes(database, collection).then(|| Snapshot {
+            left: Some([(database.to_owned(), collection.to_owned())].into()),
+            cursor: None,
+        })
+    }
+
     /// Returns the next documents as events, or `None` when the snapshot is complete.
     ///
     /// # Errors
@@ -26,8 +36,8 @@ impl Snapshot {
         &mut self,
         connection: &mut Connection,
         config: &SourceConfig,
-        copy: &SnapshotConfig,
     ) -> Result<Option<Vec<Document>>, MongoError> {
+        let Some(copy) = &config.copy else { return Ok(None) };
         let left = match &mut self.left {
             Some(left) => left,
             None => self.left.insert(namespaces(connection, config, copy).await?),
@@ -81,9 +91,7 @@ async fn namespaces(
         };
         namespaces.extend(collections.into_iter().map(|collection| (database.clone(), collection)));
     }
-    namespaces.retain(|(database, collection)| {
-        copy.namespaces.is_match(format!("{database}.{collection}").as_str()).unwrap_or(false)
-    });
+    namespaces.retain(|(database, collection)| copy.includes(database, collection));
     Ok(namespaces)
 }
 

@@ -7,6 +7,7 @@ pub(super) mod keys;
 mod reader;
 pub(super) mod records;
 mod schemas;
+mod steps;
 mod stream;
 mod task;
 mod topics;

@@ -3,6 +3,7 @@
 //! The resume token is captured before the initial snapshot begins and is kept even if the snapshot
 //! restarts. The stream therefore contains every change that the snapshot may have missed.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
@@ -11,6 +12,7 @@ use ottla_connectors_common::outbound::Backoff;
 use super::config::SourceConfig;
 use super::copy::{Snapshot, warn_about_time_series};
 use super::fragments::{Fragments, SPLIT_STAGE};
+use super::steps::{self, Batch, Phase, Step};
 use super::stream;
 use crate::bson::Document;
 use crate::client::{Connection, Cursor, Deployment, MongoError};
@@ -24,24 +26,17 @@ const STREAM_FATAL: i64 = 280;
 const EVENT_TOO_LARGE: i64 = 10334;
 const UNKNOWN_STAGE: i64 = 40324;
 
-/// A batch of events and the position after them.
-pub struct Batch {
-    pub events: Vec<Document>,
-    /// The resume token after the events or, during the snapshot, the token captured before it.
-    pub token: Document,
-    /// True until the initial snapshot is complete.
-    pub is_snapshot: bool,
-}
-
 /// Reads batches.
 pub struct Reader {
     config: SourceConfig,
     deployment: Deployment,
     backoff: Backoff,
     connection: Option<Connection>,
-    /// The resume token after the last batch.
+    /// The resume token after the last events that were read.
     token: Option<Document>,
+    /// The initial snapshot, while it is in progress.
     copy: Option<Snapshot>,
+    steps: VecDeque<Step>,
     stream: Option<Cursor>,
     fragments: Fragments,
 }
@@ -56,7 +51,7 @@ impl Reader {
         may_snapshot: bool,
     ) -> Reader {
         let backoff = Backoff::new(INITIAL_BACKOFF, None);
-        let copy = may_snapshot.then(Snapshot::default);
+        let copy = (may_snapshot && config.has_initial_snapshot).then(Snapshot::default);
         Reader {
             config,
             deployment,
@@ -64,6 +59,7 @@ impl Reader {
             connection: None,
             token,
             copy,
+            steps: VecDeque::new(),
             stream: None,
             fragments: Fragments::default(),
         }
@@ -113,33 +109,61 @@ impl Reader {
             Some(connection) => connection,
             None => self.deployment.connect().await?,
         };
-        let events = match self.read_snapshot(&mut connection).await? {
-            Some(events) => events,
-            None => self.changes(&mut connection).await?,
+        let batch = loop {
+            if let Some(batch) = self.read_snapshot(&mut connection).await? {
+                break batch;
+            }
+            if let Some(batch) = self.run_step(&mut connection).await? {
+                break batch;
+            }
+            let start = self.token.clone();
+            let events = self.changes(&mut connection).await?;
+            let end = self.token.clone().ok_or_else(|| connection.malformed())?;
+            let start = start.unwrap_or_else(|| end.clone());
+            self.steps = steps::plan(&self.config, events, start, end);
         };
-        let token = self.token.clone().ok_or_else(|| connection.malformed())?;
         self.connection = Some(connection);
-        Ok(Batch { events, token, is_snapshot: self.copy.is_some() })
+        Ok(batch)
     }
 
-    /// Returns the next snapshot documents, or `None` if no snapshot is in progress.
+    /// Returns the next documents of the initial snapshot, or `None` if it is not in progress.
     async fn read_snapshot(
         &mut self,
         connection: &mut Connection,
-    ) -> Result<Option<Vec<Document>>, MongoError> {
-        if let (Some(copy), Some(settings)) = (&mut self.copy, &self.config.copy) {
-            if self.token.is_none() {
-                let stream = stream::open(connection, &self.config, None).await?;
-                self.token.clone_from(&stream.resume_token);
-                stream.close(connection).await?;
-            }
-            connection.io_timeout = self.deployment.uri.socket_timeout + SNAPSHOT_EXTRA_TIMEOUT;
-            if let Some(events) = copy.next(connection, &self.config, settings).await? {
-                return Ok(Some(events));
-            }
-            tracing::info!("the initial snapshot of the MongoDB collections is complete");
+    ) -> Result<Option<Batch>, MongoError> {
+        let Some(copy) = &mut self.copy else { return Ok(None) };
+        if self.token.is_none() {
+            let stream = stream::open(connection, &self.config, None).await?;
+            self.token.clone_from(&stream.resume_token);
+            stream.close(connection).await?;
         }
+        let token = self.token.clone().ok_or_else(|| connection.malformed())?;
+        connection.io_timeout = self.deployment.uri.socket_timeout + SNAPSHOT_EXTRA_TIMEOUT;
+        if let Some(events) = copy.next(connection, &self.config).await? {
+            return Ok(Some(Batch::new(events, token, Phase::Snapshot)));
+        }
+        tracing::info!("the initial snapshot of the MongoDB collections is complete");
         self.copy = None;
+        Ok(None)
+    }
+
+    /// Returns the next batch of the planned steps, or `None` if all are done.
+    async fn run_step(&mut self, connection: &mut Connection) -> Result<Option<Batch>, MongoError> {
+        while let Some(step) = self.steps.front_mut() {
+            if let Step::Copy(copy, token) = step {
+                // The server would close the idle cursor during a long copy.
+                if let Some(stream) = self.stream.take() {
+                    stream.close(connection).await?;
+                }
+                connection.io_timeout = self.deployment.uri.socket_timeout + SNAPSHOT_EXTRA_TIMEOUT;
+                if let Some(events) = copy.next(connection, &self.config).await? {
+                    return Ok(Some(Batch::new(events, token.clone(), Phase::Repair)));
+                }
+            }
+            if let Some(Step::Emit(batch)) = self.steps.pop_front() {
+                return Ok(Some(batch));
+            }
+        }
         Ok(None)
     }
 
@@ -173,10 +197,11 @@ impl Reader {
     /// Prepares the next attempt after a failure, and returns the error for the worker.
     fn recover(&mut self, failure: MongoError) -> ConnectError {
         let MongoError { code, error } = failure;
+        let is_copying = self.copy.is_some() || !self.steps.is_empty();
         // A stream can resume from a split event's offset only if it also splits events.
         let needs_split =
             code == EVENT_TOO_LARGE || code == STREAM_FATAL && error.message.contains(SPLIT_STAGE);
-        if needs_split && self.copy.is_none() && self.config.split_large_events() {
+        if needs_split && !is_copying && self.config.split_large_events() {
             let message = "a change event is larger than 16 MiB; reopening the change stream to read it in fragments";
             return ConnectError::retriable(message).caused_by(error);
         }
@@ -184,7 +209,7 @@ impl Reader {
             let message = "changes are missing: MongoDB's oplog no longer has the offset";
             return self.after_gap(message, "reset the connector's offsets", error);
         }
-        if code == EVENT_TOO_LARGE && self.copy.is_some() {
+        if code == EVENT_TOO_LARGE && is_copying {
             let message = "a document is too large to be copied as an event of at most 16 MiB; \
                 hint: remove its large fields with startup.mode.copy.existing.pipeline";
             return ConnectError::connect(message).caused_by(error);
@@ -211,7 +236,7 @@ impl Reader {
         ottla_connect_warnings::skipped("gap", message);
         self.config.start_now();
         self.token = None;
-        self.copy = Some(Snapshot::default());
+        self.copy = self.config.has_initial_snapshot.then(Snapshot::default);
         ConnectError::retriable(format!("{message}; restarting according to startup.mode"))
             .caused_by(cause)
     }

@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::{Removal, Scope};
 use ottla_connectors_common::keys::{is_set_to, non_empty_text, tolerates_errors};
 
 use super::keys::FORMATTERS;
@@ -14,6 +15,7 @@ use super::topics::TopicMapper;
 use super::values::{self, Conversion};
 use crate::bson::{Bson, Document, Style};
 use crate::keys::invalid_value;
+use crate::sink::documents::document;
 
 /// The output format of keys or values.
 enum Format {
@@ -32,6 +34,8 @@ pub struct RecordBuilder {
     has_document_keys: bool,
     has_only_documents: bool,
     has_tombstones: bool,
+    /// Whether the records of several collections can reach one topic.
+    may_share_topics: bool,
     tolerates_errors: bool,
     dead_letter_topic: Option<String>,
 }
@@ -47,7 +51,10 @@ impl RecordBuilder {
     ) -> Result<RecordBuilder, ConnectError> {
         let worker_topic = properties.get("errors.deadletterqueue.topic.name").map(String::as_str);
         let topic = settings.text("mongo.errors.deadletterqueue.topic.name").or(worker_topic);
+        let is_routed = non_empty_text(settings, "topic.namespace.map").is_some()
+            || properties.get("transforms").is_some_and(|names| !names.trim().is_empty());
         Ok(RecordBuilder {
+            may_share_topics: is_routed && non_empty_text(settings, "collection").is_none(),
             topics: TopicMapper::new(settings)?,
             key: Format::new(settings, "key", schemas::token_schema)?,
             value: match Format::new(settings, "value", schemas::event_schema)? {
@@ -104,6 +111,53 @@ impl RecordBuilder {
         }
     }
 
+    /// Returns the request to delete the documents of the collection with this `ns`, or `None` if
+    /// the topic gets no deletes.
+    pub fn removal(&self, name: &Document) -> Option<ConnectRecord> {
+        let topic = self.topics.topic_for(name.text("db")?, name.text("coll")?);
+        if self.has_only_documents && !self.has_tombstones {
+            return None;
+        }
+        if self.has_only_documents && self.may_share_topics {
+            return report_missing_deletes(&topic, "its records do not name their collection");
+        }
+        let key = SchemaAndValue::string(name.to_json(Style::Relaxed));
+        let event = ConnectRecord { key, ..ConnectRecord::new(topic, SchemaAndValue::NULL) };
+        let removal =
+            Removal { scope: Scope::All, event, has_tombstones: false, others: Vec::new() };
+        Some(removal.into_record())
+    }
+
+    /// Returns the delete for a record of the topic, if it is about a document that a
+    /// [removal](Self::removal) covers.
+    pub fn delete(&self, request: &ConnectRecord, stored: &ConnectRecord) -> Option<ConnectRecord> {
+        if self.has_only_documents {
+            return Some(ConnectRecord { key: stored.key.clone(), ..request.clone() });
+        }
+        let name = Document::parse(request.key.value.as_str()?).ok()?;
+        let event = document(&stored.value, false).ok().flatten().unwrap_or_default();
+        if !matches!(event.text("operationType"), None | Some("insert" | "update" | "replace")) {
+            return None;
+        }
+        // The default value schema has the key as JSON.
+        let key = event.document("documentKey").cloned();
+        let key = key.or_else(|| Document::parse(event.text("documentKey")?).ok());
+        let (Some(key), Some(owner)) = (key, event.document("ns")) else {
+            return report_missing_deletes(&request.topic, "its records lack ns or documentKey");
+        };
+        if ["db", "coll"].iter().any(|field| owner.text(field) != name.text(field)) {
+            return None;
+        }
+        let delete = Document::from_field("_id", key.clone().with("removingData", true))
+            .with("operationType", "delete")
+            .with("ns", name)
+            .with("documentKey", key);
+        let record = self.build(&delete).ok().flatten();
+        record.filter(|record| record.topic == request.topic).or_else(|| {
+            report_missing_deletes(&request.topic, "a delete event does not fit the schema")
+        })
+    }
+
     /// Converts a value. If errors are tolerated and no dead-letter topic would keep the event, the
     /// optional fields that do not fit are left out.
     fn value_data(
@@ -157,6 +211,14 @@ impl RecordBuilder {
             |topic: &String| ConnectRecord { key: text(key), ..ConnectRecord::new(topic, value) };
         Ok(self.dead_letter_topic.as_ref().map(dead_letter))
     }
+}
+
+fn report_missing_deletes(topic: &str, reason: &str) -> Option<ConnectRecord> {
+    ottla_connect_warnings::skipped(
+        &format!("deletes for {topic}"),
+        format_args!("documents of a dropped or renamed collection remain in {topic}: {reason}"),
+    );
+    None
 }
 
 impl Format {

@@ -18,8 +18,9 @@ use ottla_connectors_common::keys::duration;
 
 use super::config::{SourceConfig, partition};
 use super::keys::definition;
-use super::reader::{Batch, Reader};
+use super::reader::Reader;
 use super::records::RecordBuilder;
+use super::steps::{Batch, Phase};
 use crate::bson::{Document, Style};
 use crate::client::{Deployment, SECRET_KEYS};
 
@@ -76,7 +77,7 @@ impl SourceConnector for MongoSource {
     /// Exactly-once delivery excludes the initial snapshot, which repeats records if it is
     /// interrupted.
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
-        Some(SourceConfig::new(&definition().parse(config).ok()?).ok()?.copy.is_none())
+        Some(!SourceConfig::new(&definition().parse(config).ok()?).ok()?.has_initial_snapshot)
     }
 
     fn check_offset(&self, _: &Json, offset: &Json) -> Result<(), ConnectError> {
@@ -107,6 +108,14 @@ impl SourceTask for MongoTask {
             self.pending_read = start_read(reader);
             self.records_of(&batch?)
         })
+    }
+
+    fn derived_delete(
+        &self,
+        request: &ConnectRecord,
+        stored: &ConnectRecord,
+    ) -> Option<ConnectRecord> {
+        self.records.delete(request, stored)
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
@@ -146,17 +155,22 @@ impl MongoTask {
         for event in &batch.events {
             let Some(record) = self.records.build(event)? else { continue };
             let id = event.get("_id").map(|id| id.to_json(Style::Relaxed)).unwrap_or_default();
-            let offset = if batch.is_snapshot {
-                offset(&id, &[("copy", "true"), ("resume", &token)])
-            } else {
-                offset(&id, &[])
+            let offset = match batch.phase {
+                Phase::Snapshot => offset(&id, &[("copy", "true"), ("resume", &token)]),
+                Phase::Stream => offset(&id, &[]),
+                Phase::Repair => offset(&token, &[]),
             };
+            records.push(SourceRecord { record, partition: self.partition.clone(), offset });
+        }
+        for name in &batch.removed {
+            let Some(record) = self.records.removal(name) else { continue };
+            let offset = offset(&token, &[]);
             records.push(SourceRecord { record, partition: self.partition.clone(), offset });
         }
         // Advance the offset even without records, or an idle collection's offset would age out of
         // the oplog.
         let end = offset(&token, &[]);
-        if !batch.is_snapshot && end != self.last_offset {
+        if batch.phase == Phase::Stream && end != self.last_offset {
             if records.is_empty() && self.is_heartbeat_due() {
                 records.push(self.heartbeat(&token))
             } else {

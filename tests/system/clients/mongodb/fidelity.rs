@@ -10,8 +10,9 @@ const UNLESS_TOMBSTONE: &str = "transforms.r.predicate=p\ntransforms.r.negate=tr
 #[test]
 fn documents_keep_their_field_names_and_do_not_replace_each_other() {
     let Some(mongo) = Mongo::primary() else { return };
-    let platform = Platform::start(&["d.a", "e.a", "app1", "app2", "other"]);
+    let platform = Platform::start(&["d.a", "e.a", "app1", "app2", "other", "shared", "f.a"]);
     field_names(&mongo, &platform);
+    replaced_collections(&mongo, &platform);
     dropped_views(&mongo, &platform);
     offset_ids(&mongo, &platform);
     preflight(&mongo, &platform);
@@ -49,6 +50,50 @@ fn field_names(mongo: &Mongo, platform: &Platform) {
     assert!(!events[0].contains("updateDescription"), "{events:?}");
     for added in ["collectionUUID", "disambiguatedPaths"] {
         assert!(!events[1].contains(added), "{}", events[1]);
+    }
+}
+
+/// Continues with the connectors of `field_names`, and adds two with other formats.
+fn replaced_collections(mongo: &Mongo, platform: &Platform) {
+    let out = |database: &str, ids: std::ops::Range<u32>| {
+        mongo.insert(database, "input", ids.clone(), "n: 1");
+        let stages = format!("[{{$match: {{_id: {{$gte: {}}}}}}}, {{$out: 'a'}}]", ids.start);
+        mongo.run(database, &format!("{{aggregate: 'input', pipeline: {stages}, cursor: {{}}}}"));
+    };
+    out("d", 1..4);
+    mongo.expect_copy("d", "a", "b");
+    mongo.run("d", "{drop: 'a'}");
+    mongo.expect("d", "b", "[]");
+    mongo.insert("d", "a", 9..10, "");
+    mongo.expect_copy("d", "a", "b");
+
+    // The collections `a` and `kept` share a topic.
+    let uri = mongo.uri();
+    let shared = r#"topic.namespace.map={"*": "shared"}"#;
+    platform.configure("shared", &format!("{SOURCE}\n{uri}\ndatabase=f\n{shared}"));
+    let sink = format!("{SINK}\n{uri}\ndatabase=g");
+    platform.configure("events", &format!("{sink}\ntopics=shared\ncollection=events\n{EVENTS}"));
+    let only = "database=f\ncollection=a\npublish.full.document.only=true
+        publish.full.document.only.tombstone.on.delete=true";
+    platform.configure("only", &format!("{SOURCE}\n{uri}\n{only}"));
+    let keyed = "topics=f.a\ncollection=documents\ndelete.on.null.values=true
+        document.id.strategy=com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInKeyStrategy";
+    platform.configure("documents", &format!("{sink}\n{keyed}"));
+    await_offset(platform, "shared", "_data");
+    await_offset(platform, "only", "_data");
+    mongo.insert("f", "a", 1..3, "");
+    mongo.insert("f", "kept", 5..6, "");
+    mongo.insert("f", "new", 2..4, "n: 1");
+    mongo.run("admin", "{renameCollection: 'f.new', to: 'f.a', dropTarget: true}");
+    let renamed = r#"{"_id": 2, "n": 1}, {"_id": 3, "n": 1}"#;
+    mongo.expect("g", "events", &format!(r#"[{renamed}, {{"_id": 5}}]"#));
+    mongo.expect("g", "documents", &format!("[{renamed}]"));
+    mongo.run("admin", "{renameCollection: 'f.a', to: 'h.a'}");
+    mongo.expect("g", "events", r#"[{"_id": 5}]"#);
+    mongo.expect("g", "documents", "[]");
+    for name in ["source", "sink", "shared", "events", "only", "documents"] {
+        let status = platform.worker().wait_for_states(name, "RUNNING,RUNNING");
+        assert!(!status.contains("warnings"), "{status}");
     }
 }
 
