@@ -154,9 +154,11 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     let Some(mut server) = Mosquitto::start(SAVING) else { return };
     let mut platform = Platform::start(&["qos1", "qos2"]);
     let source = |qos: u8, filter: &str, login: &str| {
+        // QoS 1 and a persistent session are the defaults.
+        let level = if qos == 1 { String::new() } else { format!("mqtt.qos={qos}") };
         format!(
-            "{SOURCE}\n{login}\nmqtt.topics={filter}\nkafka.topic=qos{qos}\nmqtt.qos={qos}
-            mqtt.clean.session.enabled=false\nrecords.buffer.queue.size=10\nerrors.tolerance=all
+            "{SOURCE}\n{login}\nmqtt.topics={filter}\nkafka.topic=qos{qos}\n{level}
+            records.buffer.queue.size=10\nerrors.tolerance=all
             value.converter=org.apache.kafka.connect.converters.ByteArrayConverter"
         )
     };

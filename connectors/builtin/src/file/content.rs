@@ -122,10 +122,26 @@ impl Fingerprint {
         }
     }
 
+    /// Returns whether the fingerprint covers any bytes, so that it can tell files apart.
+    pub fn has_head(&self) -> bool {
+        self.head.len > 0
+    }
+
+    /// Returns the range before the position that a fingerprint never covers. It may be empty.
+    pub fn unchecked_bytes(&self) -> Range<u64> {
+        let start = self.position.min(HEAD_BYTES as u64);
+        start..self.position.saturating_sub(LAST_BYTES_MAX).max(start)
+    }
+
+    /// Returns whether `file` has the same first bytes.
+    pub fn has_head_of(&self, file: &File) -> bool {
+        head_of(file, self.head.len) == self.head
+    }
+
     /// Returns whether `file` starts with this content.
     pub fn is_in(&self, file: &File) -> std::io::Result<bool> {
         Ok(file.metadata()?.len() >= self.position
-            && head_of(file, self.head.len) == self.head
+            && self.has_head_of(file)
             && self.last.is_none_or(|last| is_line(file, self.position, last)))
     }
 }

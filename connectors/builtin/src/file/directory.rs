@@ -5,6 +5,9 @@
 //! and truncated. Reading then continues in the copy, and the original is read again from the
 //! start. A file that was created and rotated while the task was stopped is recognized by its name
 //! and modification time.
+//!
+//! If the data that was read is only in a compressed file, reading continues there. That file is a
+//! partition, with its own inode and the original's name, until it has been read.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +23,7 @@ use ottla_connect_warnings::{self as warnings, resolve, warn};
 
 use super::content::{Fingerprint, is_prefix, is_rotated_name, is_rotation, matches};
 use super::lines::{Line, Lines};
+use super::rotated::{RotatedFile, is_archive_of, name_of, rotated_files};
 use super::source::{FileLine, LineReader};
 
 /// The pattern used when the path is a directory.
@@ -43,6 +47,12 @@ struct TailedFile {
     lines: Lines,
     /// A copy never grows, so its last line does not need a terminator.
     is_copy: bool,
+    /// Whether `file` holds the expanded data of the compressed file with `inode`.
+    is_archive: bool,
+    /// Whether the last read returned all complete lines.
+    is_drained: bool,
+    /// The time at which a line was last read.
+    read_at: Option<SystemTime>,
     /// When the file became both idle and absent from the directory.
     missing_since: Option<Instant>,
 }
@@ -143,14 +153,14 @@ impl Directory {
         }
         let unread_before = std::mem::take(&mut self.unread);
         found.sort_by(|(item, _), (other, _)| item.cmp(other));
-        self.drop_missing(&found);
+        self.drop_missing(&found)?;
         self.copies.retain(|inode, _| found.iter().any(|(_, metadata)| metadata.ino() == *inode));
         // Resume previously read files first, because other files may be copies of them.
         for (path, metadata) in &found {
             let inode = metadata.ino();
             if let Some(index) = self.committed.iter().position(|item| item.inode == inode) {
                 let committed = self.committed.swap_remove(index);
-                self.resume_tailing(path, committed);
+                self.resume_tailing(path, committed)?;
             }
         }
         let mut skipped = BTreeSet::new();
@@ -161,7 +171,9 @@ impl Directory {
             }
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let is_included = matches(&self.pattern, &name) || self.was_missed(&name, &metadata);
-            if !is_included || !self.start_tailing(path.clone(), inode)? {
+            let is_archive =
+                || self.tailed.iter().any(|known| is_archive_of(&name, &name_of(&known.path)));
+            if !is_included || is_archive() || !self.start_tailing(path.clone(), inode)? {
                 skipped.insert(inode);
             }
         }
@@ -204,12 +216,12 @@ impl Directory {
     }
 
     /// Stops tailing fully read files that were deleted, or were moved away and have stayed idle.
-    fn drop_missing(&mut self, found: &[(PathBuf, Metadata)]) {
+    fn drop_missing(&mut self, found: &[(PathBuf, Metadata)]) -> Result<(), ConnectError> {
         let is_present = |inode: u64| found.iter().any(|(_, metadata)| metadata.ino() == inode);
         let ended_partitions = &mut self.ended_partitions;
         let last_lines = &mut self.last_lines;
         self.tailed.retain_mut(|known| {
-            if is_present(known.inode) || !known.is_at_end() {
+            if (is_present(known.inode) && !known.is_archive) || !known.is_at_end() {
                 known.missing_since = None;
                 return true;
             }
@@ -229,24 +241,69 @@ impl Directory {
                 .into_iter()
                 .partition(|known: &CommittedFile| is_present(known.inode));
             self.committed = kept;
-            gone.into_iter().for_each(|known| self.forget(known));
+            gone.into_iter().try_for_each(|known| self.forget(known))?;
         }
+        Ok(())
     }
 
-    /// Ends the partition of a file that disappeared while no task was running. Rotated files are
-    /// deleted routinely, so only a file that may have been written since is reported.
-    fn forget(&mut self, known: CommittedFile) {
+    /// Ends the partition of a file that disappeared while no task was running, and continues in its
+    /// compressed form. Rotated files are deleted routinely, so the lack of such a form is reported
+    /// only for a file that may have been written since.
+    fn forget(&mut self, known: CommittedFile) -> Result<(), ConnectError> {
+        let is_archived = self
+            .continue_in_archive(&known.path, known.content, known.read_at, known.is_current)
+            .map_err(|error| unreadable(&known.path, &error))?;
         let was_active = known.read_at == self.scanned_at || known.path.exists();
-        if known.is_current && (was_active || self.has_newer_archive(&known)) {
+        if !is_archived && known.is_current && (was_active || self.has_newer_archive(&known)) {
             let message = format!(
-                "{} was deleted, compressed or moved away while the task was stopped: any lines \
-                 after byte {} are lost; hint: use logrotate's delaycompress, and no olddir",
+                "{} was deleted or moved away while the task was stopped: any lines after byte {} \
+                 are lost; hint: keep rotated files in the directory, plain or compressed with gzip",
                 known.path.display(),
                 known.content.position()
             );
             warnings::skipped(&known.path.to_string_lossy(), message);
         }
         self.ended_partitions.push(known.partition);
+        Ok(())
+    }
+
+    /// Tails the compressed file that has `content`, and returns whether there is one. If `content`
+    /// is the last that was read under its name, the files that were compressed later follow.
+    fn continue_in_archive(
+        &mut self,
+        path: &Path,
+        content: Fingerprint,
+        read_at: Option<SystemTime>,
+        is_current: bool,
+    ) -> std::io::Result<bool> {
+        let read_at = read_at.unwrap_or(UNIX_EPOCH);
+        let mut archives = rotated_files(path);
+        archives.retain(RotatedFile::is_compressed);
+        // Files can begin alike. The first one that was modified after the read is the likeliest.
+        let older = archives.partition_point(|archive| archive.modified + CLOCK_SLACK < read_at);
+        let mut candidates = archives[older..].iter().chain(archives[..older].iter().rev());
+        let found = candidates.find_map(|archive| {
+            archive.open_with(&content).map(|file| Some((archive, file?))).transpose()
+        });
+        let Some((archive, file)) = found.transpose()? else { return Ok(false) };
+        self.tail_archive(path, archive.inode, file, content);
+        let unread_since = archive.modified.max(read_at);
+        for later in archives.iter().filter(|other| is_current && other.modified > unread_since) {
+            if let Some(file) = later.open_with(&Fingerprint::default())? {
+                self.tail_archive(path, later.inode, file, Fingerprint::default());
+            }
+        }
+        Ok(true)
+    }
+
+    /// Starts tailing an expanded file, unless its compressed form already has an offset.
+    fn tail_archive(&mut self, path: &Path, inode: u64, file: File, content: Fingerprint) {
+        if self.tailed.iter().any(|known| known.is_archive && known.inode == inode) {
+            return;
+        }
+        let archive = TailedFile::archive(path.to_owned(), inode, file, content);
+        self.pending_offsets.push((archive.partition(), archive.offset()));
+        self.tailed.push(archive);
     }
 
     /// Returns true if a file such as `NAME.gz` was modified after `NAME` was last read.
@@ -259,15 +316,37 @@ impl Directory {
     }
 
     /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
-    fn resume_tailing(&mut self, path: &Path, known: CommittedFile) {
-        let Some(file) = self.try_open(path) else { return };
+    fn resume_tailing(&mut self, path: &Path, known: CommittedFile) -> Result<(), ConnectError> {
+        let Some(file) = self.try_open(path) else { return Ok(()) };
+        if is_archive_of(&name_of(path), &name_of(&known.path)) {
+            return self.resume_archive(path, known);
+        }
         // Only the current file can have been truncated in the meantime.
         let has_name = known.path == path || is_rotated_name(&name_of(path), &name_of(&known.path));
         let is_same = (known.is_current && has_name) || known.content.is_in(&file).unwrap_or(true);
         if is_same {
-            self.tailed.push(TailedFile::new(known.path, known.inode, file, known.content));
+            let tailed = TailedFile::new(known.path, known.inode, file, known.content);
+            self.tailed.push(TailedFile { read_at: known.read_at, ..tailed });
+            Ok(())
         } else {
-            self.forget(known);
+            self.forget(known)
+        }
+    }
+
+    /// Resumes a compressed file, unless it only has the inode of a file that was deleted.
+    fn resume_archive(&mut self, path: &Path, known: CommittedFile) -> Result<(), ConnectError> {
+        let CommittedFile { inode, content, .. } = known;
+        let archive = RotatedFile { path: path.to_owned(), inode, modified: SystemTime::now() };
+        match archive.open_with(&content).map_err(|error| unreadable(path, &error))? {
+            Some(file) => {
+                // The committed offset is more exact than a start that was assumed for this file.
+                let tailed = TailedFile::archive(known.path, inode, file, content);
+                self.tailed.retain(|other| other.inode != inode);
+                self.pending_offsets.retain(|(partition, _)| *partition != tailed.partition());
+                self.tailed.push(tailed);
+                Ok(())
+            }
+            None => self.forget(known),
         }
     }
 
@@ -317,6 +396,7 @@ impl Directory {
         let truncated = &self.tailed[index];
         let path = truncated.path.clone();
         let content = truncated.content;
+        let read_at = truncated.read_at;
         match self.find_copy(index)? {
             Some((inode, file)) => {
                 let copy =
@@ -327,6 +407,7 @@ impl Directory {
             }
             // A previous task may already have switched to the copy.
             None if self.is_replaced(index)? => {}
+            None if self.continue_in_archive(&path, content, read_at, true)? => {}
             None => {
                 let message = format!(
                     "{} was truncated, and no copy of it is in the directory: any lines after \
@@ -398,10 +479,6 @@ fn unreadable(path: &Path, error: &std::io::Error) -> ConnectError {
     ConnectError::connect(format!("cannot read {}: {error}", path.display()))
 }
 
-fn name_of(path: &Path) -> String {
-    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
-}
-
 fn parse_committed(partition: &Json, offset: &Json) -> Option<CommittedFile> {
     let number = |json: &Json, name: &str| json.get(name)?.as_i64();
     let read_at = number(offset, "time").and_then(|time| u64::try_from(time).ok());
@@ -420,13 +497,32 @@ impl TailedFile {
     /// original file.
     fn new(path: PathBuf, inode: u64, file: File, content: Fingerprint) -> TailedFile {
         let lines = Lines::at(content.position());
-        TailedFile { path, inode, file, content, lines, is_copy: false, missing_since: None }
+        TailedFile {
+            path,
+            inode,
+            file,
+            content,
+            lines,
+            is_copy: false,
+            is_archive: false,
+            is_drained: false,
+            read_at: None,
+            missing_since: None,
+        }
+    }
+
+    fn archive(path: PathBuf, inode: u64, file: File, content: Fingerprint) -> TailedFile {
+        TailedFile {
+            is_copy: true,
+            is_archive: true,
+            ..TailedFile::new(path, inode, file, content)
+        }
     }
 
     /// True if nothing is left to read.
     fn is_at_end(&self) -> bool {
         let len = self.file.metadata().map_or(0, |metadata| metadata.len());
-        len <= self.lines.end()
+        self.is_drained && len <= self.lines.end()
     }
 
     fn partition(&self) -> Json {
@@ -453,8 +549,12 @@ impl TailedFile {
                 None => {}
             }
         }
-        if self.is_copy && found.len() < lines_max {
+        self.is_drained = found.len() < lines_max;
+        if self.is_copy && self.is_drained {
             found.extend(self.lines.last_line());
+        }
+        if !found.is_empty() {
+            self.read_at = Some(SystemTime::now());
         }
         let lines = found.into_iter().map(|line| self.line(line)).collect();
         self.content.read_head(&self.file);
@@ -491,7 +591,7 @@ impl LineReader for Directory {
 
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
         self.scan()?;
-        if !self.last_lines.is_empty() {
+        if !self.last_lines.is_empty() || !self.pending_offsets.is_empty() {
             return Ok(std::mem::take(&mut self.last_lines));
         }
         for _ in 0..self.tailed.len() {
@@ -519,6 +619,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::file::rotated::write_archive;
 
     /// Reads all available lines and records their offsets.
     fn read_all(
@@ -564,6 +665,48 @@ mod tests {
         fs::copy(path("access.log"), path("access.log.2")).expect("copied");
         fs::write(path("access.log"), "c1\n").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b2", "c1"]);
+    }
+
+    #[test]
+    fn files_that_were_compressed_unread_are_read_once_across_restarts() {
+        for keeps_inode in [false, true] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let path = |name: &str| dir.path().join(name);
+            let name = path("access*").display().to_string();
+            let mut offsets = BTreeMap::new();
+            let read = "a1\n".repeat(3000);
+            fs::write(path("access.log"), &read).expect("written");
+            read_all(&mut Directory::new(&name, Vec::new()), &mut offsets);
+            write_archive(&path("access.log.2.gz"), &format!("{read}a2\na3"), 10);
+            write_archive(&path("access.log.1.gz"), "b1\n", 20);
+            fs::write(path("new"), "c1\n").expect("written");
+            if keeps_inode {
+                fs::copy(path("new"), path("access.log")).expect("copied");
+            } else {
+                fs::rename(path("new"), path("access.log")).expect("renamed");
+            }
+            for expected in [&["a2", "a3", "b1", "c1"][..], &[]] {
+                let mut directory = Directory::new(&name, offsets.values().cloned().collect());
+                assert_eq!(read_all(&mut directory, &mut offsets), expected);
+                directory.read(1).expect("readable");
+                assert_eq!(directory.tailed.len(), 1);
+                // The offsets of the compressed files stay, as if the task had crashed.
+                let ended = directory.ended_partitions();
+                if !keeps_inode && !expected.is_empty() {
+                    offsets.remove(&ended[0].to_string());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn buffered_lines_of_a_deleted_file_stay_separate() {
+        let dir = tempfile::tempdir().expect("a directory");
+        fs::write(dir.path().join("a.log"), "1\n2\n3\n").expect("written");
+        let mut directory = Directory::new(&dir.path().display().to_string(), Vec::new());
+        assert_eq!(directory.read(1).expect("readable").len(), 1);
+        fs::remove_file(dir.path().join("a.log")).expect("removed");
+        assert_eq!(read_all(&mut directory, &mut BTreeMap::new()), ["2", "3"]);
     }
 
     #[tokio::test]
@@ -622,7 +765,7 @@ mod tests {
                 is_current: true,
             };
             let warnings = warnings::Warnings::new("task");
-            warnings.scope(async { directory.forget(known) }).await;
+            warnings.scope(async { directory.forget(known) }).await.expect("readable");
             assert_eq!(warnings.list().len(), count);
         }
     }

@@ -4,6 +4,7 @@ mod content;
 mod directory;
 mod lines;
 mod path_reader;
+mod rotated;
 mod single;
 mod sink;
 mod source;

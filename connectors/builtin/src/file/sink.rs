@@ -8,14 +8,10 @@ use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
-use ottla_connect_warnings::skipped;
 use ottla_connectors_common::descriptor;
 use tokio::task::spawn_blocking;
 
 use super::{FILE, file_key, one_task};
-
-const BYTES_WARNING: &str = "a value of type bytes was written as a placeholder, as in Kafka; \
-                             hint: set value.converter to StringConverter";
 
 /// Kafka's `FileStreamSinkConnector`.
 pub struct FileStreamSink;
@@ -75,17 +71,17 @@ enum Output {
 
 impl Output {
     /// Writes all of the text or none of it, so that a full disk does not leave a partial line.
-    fn write(&self, text: &str) -> std::io::Result<()> {
+    fn write(&self, text: &[u8]) -> std::io::Result<()> {
         match self {
             Output::Stdout => {
                 let mut out = std::io::stdout().lock();
-                out.write_all(text.as_bytes())?;
+                out.write_all(text)?;
                 out.flush()
             }
             Output::File(file) => {
                 let len = file.metadata()?.len();
                 let mut out = file;
-                out.write_all(text.as_bytes()).inspect_err(|_| {
+                out.write_all(text).inspect_err(|_| {
                     // The first error is the one to report.
                     let _ = file.set_len(len);
                 })
@@ -105,17 +101,14 @@ impl SinkTask for FileSinkTask {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         let out = Arc::clone(&self.out);
         Box::pin(async move {
-            let mut text = String::new();
+            let mut text = Vec::new();
             for record in records {
                 match &record.value.value {
-                    Value::String(line) => text.push_str(line),
-                    bytes @ Value::Bytes(_) => {
-                        skipped("bytes", BYTES_WARNING);
-                        text.push_str(&bytes.to_string());
-                    }
-                    other => text.push_str(&other.to_string()),
+                    Value::String(line) => text.extend_from_slice(line.as_bytes()),
+                    Value::Bytes(bytes) => text.extend_from_slice(bytes),
+                    other => text.extend_from_slice(other.to_string().as_bytes()),
                 }
-                text.push('\n');
+                text.push(b'\n');
             }
             // Disk I/O must not block the worker's async threads.
             let written = spawn_blocking(move || out.write(&text)).await;

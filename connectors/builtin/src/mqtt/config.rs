@@ -1,4 +1,4 @@
-//! The source and sink settings, with the names and defaults of Confluent's connectors.
+//! The source and sink settings, with the names of Confluent's connectors.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub fn source_definition() -> ConfigDef {
             ConfigType::Boolean,
             "If false, the server retains QoS 1 and 2 messages while the task is disconnected.",
         )
-        .or("true"),
+        .or("false"),
         count(
             "records.buffer.queue.size",
             "10000",
@@ -70,7 +70,7 @@ pub fn source_definition() -> ConfigDef {
             "Maximum number of records per batch.",
         ),
     ];
-    ConfigDef::new(client_keys().into_iter().chain(own))
+    ConfigDef::new(client_keys("1").into_iter().chain(own))
 }
 
 /// Returns the sink's setting definitions.
@@ -78,10 +78,10 @@ pub fn sink_definition() -> ConfigDef {
     let documentation =
         "Whether the server retains the last message of each topic for future subscribers.";
     let retained = ConfigKey::new("mqtt.retained.enabled", ConfigType::Boolean, documentation);
-    ConfigDef::new(client_keys().into_iter().chain([retained.or("true")]))
+    ConfigDef::new(client_keys("0").into_iter().chain([retained.or("true")]))
 }
 
-fn client_keys() -> Vec<ConfigKey> {
+fn client_keys(default_qos: &'static str) -> Vec<ConfigKey> {
     let text = |name, documentation| ConfigKey::new(name, ConfigType::String, documentation).or("");
     let number = |name, default, documentation| {
         ConfigKey::new(name, ConfigType::Int, documentation).or(default)
@@ -105,7 +105,7 @@ fn client_keys() -> Vec<ConfigKey> {
             "Client ID. Defaults to ottla-NAME for a persistent session, and to a random ID \
              otherwise.",
         ),
-        number("mqtt.qos", "0", "Quality of service: 0, 1 or 2.")
+        number("mqtt.qos", default_qos, "Quality of service: 0, 1 or 2.")
             .check(|name, value| between(name, value, 0, 2)),
         number(
             "mqtt.connect.timeout.seconds",

@@ -7,13 +7,10 @@ use ottla_connectors_common::keys::non_empty_text;
 use super::config::{CLIENT_ID, ClientConfig, SERVERS};
 use super::connection::Connection;
 
-/// Loads the settings, and connects if the task would use a random client ID. Connecting with a
-/// fixed ID would take the session away from a running task.
-pub async fn check(
-    settings: &Settings,
-    is_clean: bool,
-) -> Result<Vec<(String, String)>, ConnectError> {
-    let has_random_id = is_clean && non_empty_text(settings, CLIENT_ID).is_none();
+/// Loads the settings, and connects with a random client ID unless the user has chosen an ID. The
+/// server may allow only that ID, and using it would take the session away from a running task.
+pub async fn check(settings: &Settings) -> Result<Vec<(String, String)>, ConnectError> {
+    let has_random_id = non_empty_text(settings, CLIENT_ID).is_none();
     let checked = match ClientConfig::new(settings, None) {
         Ok(config) if has_random_id => Connection::open(&config).await.map(drop),
         loaded => loaded.map(drop),

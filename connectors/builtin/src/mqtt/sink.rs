@@ -77,7 +77,7 @@ impl SinkConnector for MqttSink {
         &'a self,
         properties: &'a Properties,
     ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
-        Box::pin(async move { preflight::check(&sink_definition().parse(properties)?, true).await })
+        Box::pin(async move { preflight::check(&sink_definition().parse(properties)?).await })
     }
 }
 

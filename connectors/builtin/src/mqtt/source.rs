@@ -72,7 +72,7 @@ impl SourceConnector for MqttSource {
     ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
         Box::pin(async move {
             let settings = source_definition().parse(properties)?;
-            preflight::check(&settings, settings.flag(CLEAN_SESSION)).await
+            preflight::check(&settings).await
         })
     }
 

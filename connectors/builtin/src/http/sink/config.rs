@@ -45,7 +45,6 @@ pub fn common_keys() -> [ConfigKey; 7] {
         ),
         number("retry.backoff.ms", "Initial retry backoff, which doubles up to 30 seconds.")
             .or("3000"),
-        flag(REPLACE_NULL, "Whether to replace null with the field's default in a JSON body.")
-            .or("true"),
+        flag(REPLACE_NULL, "Whether to replace null with the field's default in a JSON body."),
     ]
 }

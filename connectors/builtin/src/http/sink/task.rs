@@ -213,17 +213,22 @@ impl HttpTask {
         }
         let AttemptError { error, retry_after } =
             AttemptError::from_response(server(url), &response);
-        let error = if self.retries(status) {
-            ConnectError::retriable(error.message)
+        // The body of the response can quote the records.
+        let summary = format!("{} answered {status}", server(url));
+        let failure = if self.retries(status) {
+            ConnectError::retriable(&summary)
         } else {
-            ConnectError::connect(error.message)
+            ConnectError::connect(&summary)
         };
+        let detail = error.message;
+        let error = failure.with_sensitive_message(detail.clone());
         let error = self.backoff.failed(AttemptError { error, retry_after });
         if error.is_retriable() || affects_all_records(status) {
             return Err(error);
         }
         self.backoff.succeeded();
-        Ok(RequestOutcome::Rejected(Some(response), ConnectError::data(error.message)))
+        let error = ConnectError::data(error.message).with_sensitive_message(detail);
+        Ok(RequestOutcome::Rejected(Some(response), error))
     }
 
     /// Returns true if a response with this status is retried, within the limit of `max.retries`.
@@ -248,6 +253,7 @@ impl HttpTask {
         error: ConnectError,
     ) -> Result<(), ConnectError> {
         if let Some(reporter) = &mut self.reporter {
+            let error = error.clone().revealed();
             reporter
                 .report(RecordOutcome { record, position, payload, response, error: Some(&error) })
                 .await?;
@@ -258,7 +264,6 @@ impl HttpTask {
         if self.config.on_error == OnError::Fail || self.config.tolerates_errors {
             self.rejected.push((position.clone(), error));
         } else {
-            // The error may quote the record.
             let message =
                 format!("skipped a record of topic {} by behavior.on.error", position.topic);
             skipped(&message, &message);

@@ -18,7 +18,7 @@ pub fn partition() -> Json {
 }
 
 /// Named string fields taken from the last record.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Offset(pub BTreeMap<String, String>);
 
 impl Offset {

@@ -1,6 +1,7 @@
 //! Extracts records from a response with JSON pointers, orders them, and drops records that were
 //! already seen. Performs no I/O.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
@@ -8,7 +9,6 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct,
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
-use ottla_connect_warnings::{resolve, warn};
 use ottla_connectors_common::instants::{format_instant, parse_instant};
 use ottla_java::date_pattern::Pattern;
 
@@ -17,8 +17,34 @@ use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
 /// Last millisecond of the year 9999.
 const TIMESTAMP_MAX: i64 = 253_402_300_799_999;
 
-/// The subject of the warning about unsorted responses.
-const UNSORTED: &str = "unsorted responses";
+/// The maximum number of ties, and of composite keys, that are remembered from earlier responses.
+const REMEMBERED_MAX: usize = 100_000;
+
+/// The elements that have the offset's timestamp and were already seen. A response can list them in
+/// any order, so their positions decide only while none are known, as after a restart.
+#[derive(Debug, Default)]
+pub struct Ties {
+    timestamp: Option<i64>,
+    seen: BTreeSet<Offset>,
+}
+
+/// The parts of recent composite keys. Joining them is ambiguous if a part is empty or contains `+`.
+#[derive(Debug, Default)]
+pub struct CompositeKeys(BTreeMap<String, Vec<String>>);
+
+impl CompositeKeys {
+    /// Notes an element's key, and returns false if other parts have already produced that key.
+    pub fn claim(&mut self, element: &Element) -> bool {
+        if element.key_parts.is_empty() {
+            return true;
+        }
+        if self.0.len() >= REMEMBERED_MAX {
+            self.0.clear();
+        }
+        let owner = self.0.entry(element.offset.0[KEY].clone());
+        *owner.or_insert_with(|| element.key_parts.clone()) == element.key_parts
+    }
+}
 
 /// The order of the elements in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +91,8 @@ pub struct Element {
     pub offset: Offset,
     pub timestamp: Option<i64>,
     value: String,
+    /// The parts of a composite key, and otherwise empty.
+    key_parts: Vec<String>,
 }
 
 impl PageFormat {
@@ -120,13 +148,7 @@ impl PageFormat {
         for pointer in &self.key_pointers {
             key.push(text_at(pointer)?);
         }
-        if key.len() > 1 && key.iter().any(|part| part.is_empty() || part.contains('+')) {
-            warn(
-                "ambiguous keys",
-                "a part of a key is empty or contains the separator +, so different elements can \
-                 get the same key; hint: point http.response.record.key.pointer at a unique field",
-            );
-        }
+        let key_parts = if key.len() > 1 { key.clone() } else { Vec::new() };
         key.retain(|part| !part.is_empty());
         if !key.is_empty() {
             offset.0.insert(KEY.to_owned(), key.join("+"));
@@ -138,7 +160,7 @@ impl PageFormat {
         };
         let timestamp = time.map(|text| self.timestamp(&text)).transpose()?;
         offset.0.extend(timestamp.map(|ms| (TIMESTAMP.to_owned(), format_instant(ms))));
-        Ok(Element { offset, timestamp, value })
+        Ok(Element { offset, timestamp, value, key_parts })
     }
 
     fn timestamp(&self, text: &str) -> Result<i64, String> {
@@ -146,41 +168,56 @@ impl PageFormat {
         let by_pattern = || self.timestamp_pattern.parse(text).ok()?.utc_ms();
         let ms = number.or_else(by_pattern).or_else(|| parse_instant(text));
         // Kafka does not support timestamps before 1970.
-        ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms)).ok_or_else(|| {
-            format!("has the timestamp {text:.50}, which is invalid or earlier than 1970")
-        })
+        ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms))
+            .ok_or_else(|| "has a timestamp that is invalid or earlier than 1970".to_owned())
     }
 
-    /// Returns the elements after an offset, oldest first.
-    pub fn unseen(&self, mut elements: Vec<Element>, offset: &Offset) -> Vec<Element> {
+    /// Returns the elements after an offset, oldest first, and adds the latest ones to `ties`.
+    pub fn unseen(
+        &self,
+        mut elements: Vec<Element>,
+        offset: &Offset,
+        ties: &mut Ties,
+    ) -> Vec<Element> {
         let time = |element: Option<&Element>| element.and_then(|element| element.timestamp);
         let is_descending = time(elements.first()) > time(elements.last());
         if self.order == Order::Descending || (self.order == Order::Implicit && is_descending) {
             elements.reverse();
         }
-        if self.filter != Filter::All && !elements.is_sorted_by_key(|element| element.timestamp) {
-            warn(
-                UNSORTED,
-                "a response was not sorted by time, so elements can be missed or repeated; hint: \
-                 request a sorted list, and check http.response.list.order.direction",
-            );
-        } else if elements.len() > 1 {
-            resolve(UNSORTED);
+        if self.filter == Filter::All {
+            return elements;
         }
+        elements.sort_by_key(|element| element.timestamp);
         let last_time = offset.timestamp();
+        let newest_time = time(elements.last()).max(last_time);
+        let knows_ties = ties.timestamp == last_time && !ties.seen.is_empty();
         let mut is_past_offset = false;
+        let mut newest = Vec::new();
         elements.retain(|element| {
-            let is_later = element.timestamp.is_none() || element.timestamp > last_time;
-            let is_new = self.filter == Filter::All || is_later || is_past_offset;
-            is_past_offset |= self.filter == Filter::Offset && element.offset == *offset;
-            is_new
+            if element.timestamp.is_none() {
+                return true;
+            }
+            if element.timestamp == newest_time {
+                newest.push(element.offset.clone());
+            }
+            if element.timestamp != last_time || self.filter == Filter::Timestamp {
+                return element.timestamp > last_time;
+            }
+            let is_new =
+                if knows_ties { !ties.seen.contains(&element.offset) } else { is_past_offset };
+            is_past_offset |= element.offset == *offset;
+            is_new && element.offset != *offset
         });
+        if ties.timestamp != newest_time || ties.seen.len() > REMEMBERED_MAX {
+            *ties = Ties { timestamp: newest_time, seen: BTreeSet::new() };
+        }
+        ties.seen.extend(newest);
         elements
     }
 
     /// Converts an element to a record, using `now_ms` if it has no timestamp.
     pub fn record(&self, element: Element, now_ms: i64) -> SourceRecord {
-        let Element { offset, timestamp, value } = element;
+        let Element { offset, timestamp, value, .. } = element;
         let timestamp = timestamp.unwrap_or(now_ms);
         let key = offset.0.get(KEY).cloned().unwrap_or_default();
         let structure = |schema: &Arc<Schema>, values: Vec<Value>| {
@@ -247,35 +284,45 @@ mod tests {
     use super::super::config::page_format;
     use super::*;
 
-    fn unseen_keys(settings: &[(&str, &str)], body: &str) -> Vec<String> {
+    fn format(settings: &[(&str, &str)]) -> PageFormat {
         let base = [("kafka.topic", "t"), ("http.request.url", "http://h.invalid")];
         let pairs = base.iter().chain(settings);
         let properties = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let format = page_format(&properties.collect()).expect("valid");
+        page_format(&properties.collect()).expect("valid")
+    }
+
+    fn unseen_keys(settings: &[(&str, &str)], body: &str) -> Vec<String> {
+        unseen_keys_after(settings, body, &mut Ties::default())
+    }
+
+    fn unseen_keys_after(settings: &[(&str, &str)], body: &str, ties: &mut Ties) -> Vec<String> {
+        let format = format(settings);
         let elements = format.elements(body.as_bytes()).expect("a list");
         let members = [(KEY, "b"), (TIMESTAMP, "1970-01-01T00:00:02Z")];
         let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
-        let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset);
+        let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset, ties);
         unseen.iter().map(|element| element.offset.0[KEY].clone()).collect()
     }
 
-    #[tokio::test]
-    async fn only_unsorted_lists_and_ambiguous_keys_draw_a_warning() {
-        let settings = [
-            ("http.response.record.key.pointer", "/0,/1"),
-            ("http.response.record.timestamp.pointer", "/2"),
-        ];
-        let warnings = ottla_connect_warnings::Warnings::new("task");
-        for (body, expected) in [
-            (r#"[["a","b",2],["a","c",1]]"#, 0),
-            (r#"[["a","b",1],["a","c",3],["a","d",2]]"#, 1),
-            ("[]", 1),
-            (r#"[["a","b",1],["a","c",3]]"#, 0),
-            (r#"[["a","",1],["","a",2]]"#, 1),
-        ] {
-            warnings.scope(async { unseen_keys(&settings, body) }).await;
-            assert_eq!(warnings.list().len(), expected, "{body}");
-        }
+    #[test]
+    fn unsorted_lists_neither_lose_nor_repeat_elements() {
+        let settings = [("http.response.record.offset.pointer", "key=/0, timestamp=/1")];
+        let unsorted = r#"[["b",2000],["d",4000],["a",1000],["c",3000]]"#;
+        assert_eq!(unseen_keys(&settings, unsorted), ["c", "d"]);
+        let mut ties = Ties::default();
+        assert!(unseen_keys_after(&settings, r#"[["a",2000],["b",2000]]"#, &mut ties).is_empty());
+        let shuffled = r#"[["c",2000],["b",2000],["a",2000]]"#;
+        assert_eq!(unseen_keys_after(&settings, shuffled, &mut ties), ["c"]);
+    }
+
+    #[test]
+    fn only_keys_that_really_collide_are_rejected() {
+        let format = format(&[("http.response.record.key.pointer", "/0,/1")]);
+        let body = br#"[["a+b","c"],["a",""],["a+b","c"],["a","b+c"],["","a"]]"#;
+        let mut keys = CompositeKeys::default();
+        let elements = format.elements(body).expect("a list").into_iter().flatten();
+        let claims = Vec::from_iter(elements.map(|element| keys.claim(&element)));
+        assert_eq!(claims, [true, true, true, false, false]);
     }
 
     #[test]

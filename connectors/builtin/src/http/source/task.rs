@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::config::SourceConfig;
 use super::offset::Offset;
+use super::page::{CompositeKeys, Ties};
 
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -30,6 +31,8 @@ pub struct HttpTask {
     config: SourceConfig,
     /// The offset of the last record returned to the worker.
     offset: Offset,
+    ties: Ties,
+    keys: CompositeKeys,
     due: Instant,
     backoff: Backoff,
     exchange: Option<Exchange>,
@@ -58,7 +61,15 @@ impl HttpTask {
     /// Creates a task whose first request is due immediately.
     pub fn new(config: SourceConfig, offset: Offset) -> HttpTask {
         let backoff = Backoff::new(config.interval.min(config.catch_up_interval), None);
-        HttpTask { config, offset, due: Instant::now(), backoff, exchange: None }
+        HttpTask {
+            config,
+            offset,
+            ties: Ties::default(),
+            keys: CompositeKeys::default(),
+            due: Instant::now(),
+            backoff,
+            exchange: None,
+        }
     }
 
     fn start_request(&self) -> Result<Exchange, ConnectError> {
@@ -99,16 +110,23 @@ impl HttpTask {
         let mut elements = Vec::new();
         for element in page.elements(&body)? {
             match element {
-                Ok(element) => elements.push(element),
+                Ok(element) if self.keys.claim(&element) => elements.push(element),
+                Ok(_) => {
+                    let error = ConnectError::data(
+                        "different key parts give the same key when they are joined with +; hint: \
+                         point http.response.record.key.pointer at a unique field",
+                    );
+                    tolerance.skip("an element of a response", error)?;
+                }
                 Err(cause) => {
-                    // The cause quotes the element, so it appears only in the trace of a failure.
+                    // The cause has the element's index, which would vary the warning.
                     let error =
                         ConnectError::data("a field is missing or the timestamp is invalid");
                     tolerance.skip("an element of a response", error.caused_by(cause))?;
                 }
             }
         }
-        let elements = page.unseen(elements, &self.offset);
+        let elements = page.unseen(elements, &self.offset, &mut self.ties);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut delay = *interval;
         if let Some(last) = elements.last().filter(|last| last.offset != self.offset) {
