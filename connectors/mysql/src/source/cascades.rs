@@ -9,7 +9,7 @@ use super::ddl::{ForeignKey, ReferentialAction};
 use super::definition::{Definition, TableName};
 use crate::binlog::{Change, Rows};
 
-/// What has happened to a table's existing rows.
+/// The kinds of change to a table's existing rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowChanges {
     has_deletes: bool,

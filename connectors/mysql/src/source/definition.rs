@@ -63,8 +63,6 @@ pub struct Column {
     pub is_auto_increment: bool,
     /// The default as an unquoted literal, or as binary digits for a `BIT` column.
     pub default: Option<String>,
-    /// Whether `default` is `None` in place of a hexadecimal or binary literal.
-    pub has_encoded_default: bool,
     /// The allowed values of an `ENUM` or `SET`.
     pub labels: Vec<String>,
 }
@@ -187,7 +185,6 @@ impl Column {
             is_optional: true,
             is_auto_increment: false,
             default: None,
-            has_encoded_default: false,
             labels: Vec::new(),
         })
     }

@@ -8,7 +8,7 @@ use super::ddl::{Clause, DeclaredColumn, Statement, UnloggedRows};
 use super::definition::{Column, DataType, TableName, is_same};
 use super::lineage;
 
-/// What happens to the rows under a table's name.
+/// A change to the rows under a table's name.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Effect {
     /// No row remains.

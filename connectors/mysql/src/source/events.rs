@@ -157,7 +157,6 @@ impl Table {
             });
             columns.push(ReadColumn { name: column.name.clone(), index, kind });
         }
-        warn_about_defaults(name, &columns);
         let source = Arc::clone(&sources.schema);
         let events =
             TableEvents::new(&config.cdc, database, table, &aliases, described, &key, source)?;
@@ -251,21 +250,6 @@ impl Table {
         ));
         self.unreadable.skip(&format!("a row of {schema}.{name}"), error)
     }
-}
-
-fn warn_about_defaults(table: &TableName, columns: &[ReadColumn]) {
-    let affected = columns.iter().filter(|column| column.kind.lacks_default);
-    let names: Vec<_> = affected.map(|column| column.name.as_str()).collect();
-    set_warning(
-        &format!("defaults of {table}"),
-        (!names.is_empty()).then(|| {
-            format!(
-                "the schemas of table {table} have no default for {}, because the declared default \
-                 cannot be converted",
-                names.join(", ")
-            )
-        }),
-    );
 }
 
 /// Returns the record key columns, and warns if the table's own key allows duplicates.

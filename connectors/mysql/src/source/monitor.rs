@@ -29,7 +29,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// Subject of the warning about a failed check.
 const CHECKING: &str = "checking the server";
 
-/// What the stream has seen since the last check. Clones share it.
+/// The changes that the stream has seen since the last check. Clones share them.
 #[derive(Clone, Default)]
 pub struct Activity(Arc<Mutex<Seen>>);
 

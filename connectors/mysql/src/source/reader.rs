@@ -197,20 +197,22 @@ impl Reader {
     }
 
     /// Loads the lineages from the whole schema history, because the server's definitions do not
-    /// show what has been renamed.
-    pub(super) async fn restore_lineages(&mut self) -> Result<(), ConnectError> {
+    /// show what has been renamed. Returns false if the history is empty.
+    pub(super) async fn restore_lineages(&mut self) -> Result<bool, ConnectError> {
         let partition = self.config.cdc.partition();
         let dialect = self.dialect();
         let mut recorded = self.catalog.clone();
+        let mut is_found = false;
         self.history
             .read(|record| {
                 if history_record::record_position(record, &partition).is_some() {
                     history_record::apply(&mut recorded, record, dialect);
+                    is_found = true;
                 }
             })
             .await?;
         self.catalog.lineages = recorded.lineages;
-        Ok(())
+        Ok(is_found)
     }
 
     /// Restores the table definitions as of the offset.

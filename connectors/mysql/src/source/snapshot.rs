@@ -31,7 +31,7 @@ impl Reader {
     /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let begin_failed = || failed("cannot begin a consistent snapshot");
-        let is_repeated = !self.position.file.is_empty();
+        let has_offset = !self.position.file.is_empty();
         // Lock on a separate connection, because starting a transaction releases the connection's
         // table locks.
         let mut locks = self.lock(queries).await?;
@@ -50,7 +50,8 @@ impl Reader {
             self.catch_up(&position).await?;
             self.forget_definitions();
         }
-        self.restore_lineages().await?;
+        // A worker can be killed after it has written rows, but before it commits an offset.
+        let is_repeated = self.restore_lineages().await? || has_offset;
         let Position { file, pos, .. } = &position;
         tracing::info!(
             connector = self.config.cdc.name,
@@ -74,7 +75,7 @@ impl Reader {
             }
         }
         if self.config.snapshot_mode != SnapshotMode::NoData {
-            // The topics may have rows that have been deleted since the offset.
+            // The topics may have rows that have been deleted since the last snapshot.
             let mut replaced = if is_repeated { tables.clone() } else { Vec::new() };
             replaced.retain(|name| self.may_refresh(name));
             self.send_removals(&replaced, Scope::Mark, source).await;

@@ -47,8 +47,6 @@ pub struct ColumnConverter {
     is_strict: bool,
     /// Whether the column is part of the record key.
     is_in_key: bool,
-    /// Whether the schema lacks the column's default because it cannot be converted.
-    pub lacks_default: bool,
     /// The column's qualified name, and whether a substituted value has been reported. `None` while
     /// the column's default is converted.
     substitution: Option<(String, Once)>,
@@ -116,12 +114,10 @@ impl ColumnConverter {
             wraps_unsigned,
             is_strict: modes.is_strict,
             is_in_key: false,
-            lacks_default: column.has_encoded_default,
             substitution: None,
         };
         if let Some(text) = &column.default {
             let default = kind.default(text);
-            kind.lacks_default = default.is_none();
             Arc::make_mut(&mut kind.schema).default = default.filter(|value| !value.is_null());
         }
         kind.substitution = Some((format!("{table}.{}", column.name), Once::new()));

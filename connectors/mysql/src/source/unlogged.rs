@@ -144,7 +144,8 @@ impl Reader {
         let tables = self.catalog.names().filter(|name| self.config.has_table(name));
         let tables = tables.map(|name| (&*name.database, &*name.table));
         let cdc = &self.config.cdc;
-        let record = removals::record(cdc, events, columns.len(), scope, source, now_ns(), tables);
+        let row = columns.iter().map(|column| column.kind.placeholder()).collect();
+        let record = removals::record(cdc, events, row, scope, source, now_ns(), tables);
         if let Some(record) = record {
             self.add(record, self.position.compact());
         }

@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const COMMITTING: &str = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE \
     '^(Ongoing_anonymous_transaction_count|Rpl_semi_sync_.*_wait_sessions)$'";
 
-/// How far one connection has read the binlog, in [comparable](comparable) positions.
+/// The part of the binlog that one connection has read, in [`comparable`] positions.
 #[derive(Clone, Copy, Default)]
 pub struct Streamed {
     pub end: u64,
@@ -30,7 +30,7 @@ pub struct Streamed {
     last_commit: u64,
 }
 
-/// What the server reveals about the commits of the streamed transactions.
+/// The state of the streamed transactions, as far as the server reveals it.
 enum Commits {
     Complete,
     Pending,

@@ -3,7 +3,7 @@
 //! Clauses refer to columns by the names they had before the statement, so two columns can swap
 //! names. `AFTER` and new keys use the new names.
 
-use super::column::{ColumnPosition, DeclaredColumn, set_default};
+use super::column::{ColumnPosition, DeclaredColumn, parse_default};
 use super::table::{Clause, DeclaredKey};
 use super::tokens::Cursor;
 use crate::source::definition::{Column, DataType, Definition, Key, PRIMARY, is_same};
@@ -150,7 +150,7 @@ impl Columns {
             Clause::Default { name, tokens } => {
                 if let Some(index) = self.by_old_name(name).or_else(|| self.by_new_name(name)) {
                     let column = &mut self.0[index].1;
-                    set_default(&mut Cursor(tokens), column);
+                    column.default = parse_default(&mut Cursor(tokens), column);
                 }
                 return Ok(None);
             }

@@ -116,7 +116,7 @@ impl DeclaredColumn {
             self.make_serial();
         } else if cursor.eat("DEFAULT") {
             self.has_default = !cursor.is_at(&["NULL"]);
-            set_default(cursor, column);
+            column.default = parse_default(cursor, column);
         } else if cursor.eat("AS") {
             self.is_generated = true;
         } else if cursor.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
@@ -136,19 +136,8 @@ impl DeclaredColumn {
     }
 }
 
-/// Parses a default value, and gives it to the column.
-pub fn set_default(cursor: &mut Cursor<'_>, column: &mut Column) {
-    let is_encoded = match cursor.0 {
-        [Token::Word(_), Token::Text(_), ..] => cursor.is_at(&["X", "B"]),
-        [Token::Word(word), ..] => word.starts_with("0x") || word.starts_with("0b"),
-        _ => false,
-    };
-    column.default = default(cursor, column);
-    column.has_encoded_default = is_encoded && column.default.is_none();
-}
-
 /// Parses a default value. Returns `None` for null and for expressions.
-fn default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
+pub fn parse_default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
     let sign = if cursor.symbol('-') { "-" } else { "" };
     cursor.symbol('+');
     let point = if cursor.symbol('.') { "0." } else { "" };

@@ -14,7 +14,7 @@ pub struct ForeignKey {
     pub on_update: ReferentialAction,
 }
 
-/// What a change to a parent row does to the rows that refer to it.
+/// The effect of a change to a parent row on the rows that refer to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReferentialAction {
     Restrict,

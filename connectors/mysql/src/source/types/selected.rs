@@ -59,6 +59,20 @@ impl ColumnConverter {
         self.convert_cell(cell)
     }
 
+    /// Returns the value for a row of which only the key is known. It is null unless the column is
+    /// required and consumers parse its strings.
+    pub fn placeholder(&self) -> Value {
+        let text = match &self.form {
+            _ if self.schema.optional => None,
+            Conversion::Decimal(..) => Some("0"),
+            Conversion::Json => Some("{}"),
+            Conversion::Enum(labels) => labels.first().map(String::as_str),
+            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => Some(""),
+            _ => None,
+        };
+        text.and_then(|text| self.convert_text(text.as_bytes())).unwrap_or(Value::Null)
+    }
+
     /// Converts a column default. Returns null for a type whose schemas have no defaults, and `None`
     /// if the default cannot be represented.
     pub(super) fn default(&self, text: &str) -> Option<Value> {

@@ -97,8 +97,15 @@ impl Pipeline {
         events.expect(worker, &[r#"t r {"id":1}"#]).await;
         self.wait_for_warning("only some tables of database inventory");
         assert!(!self.status().contains("foreign key"), "no parent row has been deleted");
-        database.sql("INSERT INTO t VALUES (9, 0); DELETE FROM t WHERE id = 9");
-        self.wait_for_warning("the foreign key of inventory.child");
+        database.sql(
+            "INSERT INTO t VALUES (9, 0); INSERT INTO child VALUES (9, 0, '1970-01-01');
+             DELETE FROM t WHERE id = 9",
+        );
+        if database.sql("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'").is_empty() {
+            self.wait_for_warning("the foreign key of inventory.child");
+        } else {
+            events.expect(worker, &[r#"child d {"id":9,"big":0,"day":0}"#]).await;
+        }
 
         database.sql(
             "SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO child VALUES (1, ~0, '0000-00-00');
@@ -202,7 +209,6 @@ async fn without_snapshots_removed_partitions_are_warnings_but_unlogged_rows_fai
          CREATE TABLE staged LIKE t; INSERT INTO staged VALUES (2, 0, NULL, NULL, NULL);
          ALTER TABLE t PARTITION BY HASH (id); ALTER TABLE t TRUNCATE PARTITION p0",
     );
-    pipeline.wait_for_warning("no default for day, code, because");
     pipeline.wait_for_warning("without logging them");
     // An exchange with an empty table archives the partition.
     pipeline.configure(&[never, ("skipped.operations", "d")]);

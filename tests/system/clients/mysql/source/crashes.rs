@@ -31,7 +31,8 @@ const TUTORIAL: &str = r#"{
 /// Applies the events and formats the resulting rows as the server's client does.
 fn rows(events: &Events) -> String {
     let mut rows = BTreeMap::new();
-    for event in events.all.iter().filter(|event| at(event, "key.payload.id").as_i64().is_some()) {
+    let topic = Some("dbserver1.inventory.customers");
+    for event in events.all.iter().filter(|event| at(event, "topic").as_str() == topic) {
         let text =
             |(_, value): &(String, Json)| value.as_str().map_or(value.to_string(), str::to_owned);
         let row: Vec<String> =
@@ -109,9 +110,11 @@ async fn run_scenario(mut database: Database) {
     let worker = start();
     let table = database.sql("SELECT * FROM customers ORDER BY id");
     events.until(&worker, |events| rows(events) == table).await;
-    let copied =
-        events.all.iter().filter(|event| at(event, "value.payload.op").as_str() == Some("r"));
-    assert_eq!(copied.count(), 2, "no restart has copied the table again");
+    let copied = events.all.iter().filter(|event| {
+        at(event, "value.payload.op").as_str() == Some("r")
+            && at(event, "value.payload.source.snapshot").as_str() != Some("incremental")
+    });
+    assert_eq!(copied.count(), 2, "no restart has repeated the initial snapshot");
     worker.stop();
 }
 

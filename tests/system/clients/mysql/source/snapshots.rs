@@ -56,6 +56,14 @@ async fn run_scenario(mut database: Database) {
     database.sql("DELETE FROM a WHERE id = 4");
     request(&worker, "PUT", "/connectors/srv/resume", None);
     events.until(&worker, |events| operation_summary(events).ends_with("d4 r2 r5")).await;
+
+    // Without any offset, only the topic shows which rows are gone.
+    request(&worker, "PUT", "/connectors/srv/stop", None);
+    worker.wait_for_states("srv", "STOPPED");
+    request(&worker, "DELETE", "/connectors/srv/offsets", None);
+    database.sql("DELETE FROM a WHERE id = 5");
+    request(&worker, "PUT", "/connectors/srv/resume", None);
+    events.until(&worker, |events| operation_summary(events).ends_with("r2 d5")).await;
     worker.stop();
 }
 

@@ -16,8 +16,13 @@ const TABLES: &str = "
     CREATE TABLE parts (id INT PRIMARY KEY, n INT) PARTITION BY LIST (id DIV 10)
       (PARTITION p0 VALUES IN (0), PARTITION p1 VALUES IN (1), PARTITION p2 VALUES IN (2));
     INSERT INTO parts VALUES (1, 0), (2, 0), (3, 0), (11, 0), (21, 0);
-    CREATE TABLE late (id INT PRIMARY KEY, n INT); INSERT INTO late VALUES (1, 0), (2, 0), (3, 0)";
-const WITHOUT_LATE: (&str, &str) = ("table.exclude.list", "inventory.late");
+    CREATE TABLE late (id INT PRIMARY KEY, n INT); INSERT INTO late VALUES (1, 0), (2, 0), (3, 0);
+    CREATE TABLE wide (id INT PRIMARY KEY, n INT); INSERT INTO wide VALUES (1, 5)";
+const FIRST_SETTINGS: [(&str, &str); 3] = [
+    ("decimal.handling.mode", "string"),
+    ("table.exclude.list", "inventory.late"),
+    ("column.exclude.list", "inventory.t.secret,inventory.wide.n"),
+];
 
 /// Statements, each with the table that they change.
 const CHANGES: [(&str, &str); 9] = [
@@ -50,11 +55,8 @@ struct Pipeline {
 
 impl Pipeline {
     fn configure(&self, extra: &[(&str, &str)]) {
-        let own = [
-            ("column.exclude.list", "inventory.t.secret"),
-            ("incremental.snapshot.chunk.size", "2"),
-        ];
-        let config = config(&self.database, &self.node, "srv", &[extra, &own].concat());
+        let extra = [extra, &[("incremental.snapshot.chunk.size", "2")]].concat();
+        let config = config(&self.database, &self.node, "srv", &extra);
         put(&self.worker, "srv", &config);
     }
 
@@ -104,14 +106,13 @@ fn copy(events: &Events, table: &str) -> String {
 }
 
 async fn topics_follow_their_tables(database: Database) {
-    const TEXT: (&str, &str) = ("decimal.handling.mode", "string");
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let worker = Worker::start(&node, directory.path(), &[], &[]);
     database.sql(TABLES);
     let events = Events::new(&node, "srv.");
     let mut pipeline = Pipeline { worker, node, database, events, _directory: directory };
-    pipeline.configure(&[TEXT, WITHOUT_LATE]);
+    pipeline.configure(&FIRST_SETTINGS);
     pipeline.assert_copied("t").await;
     for (table, statements) in CHANGES {
         pipeline.database.sql(statements);
@@ -122,17 +123,26 @@ async fn topics_follow_their_tables(database: Database) {
     pipeline.stop();
     pipeline.database.sql("ALTER TABLE staged ADD more INT NOT NULL; DROP TABLE staged");
     pipeline.resume(&[]);
+    pipeline.assert_copied("wide").await;
     pipeline.assert_copied("late").await;
     pipeline.events.until(&pipeline.worker, |events| copy(events, "staged").is_empty()).await;
     pipeline.settle();
     let status = pipeline.worker.send("GET", "/connectors/srv/status", None).1;
-    assert!(!status.contains("skipped") && !status.contains("snapshot"), "{status}");
+    assert!(!status.contains("message"), "a healthy task has no warnings: {status}");
 
     // A new snapshot finds the deletes that it replaces.
     pipeline.stop();
     pipeline.database.sql("SET sql_log_bin = 0; DELETE FROM late WHERE id = 2");
+    if !pipeline.database.is_mariadb {
+        pipeline.database.sql(
+            "SET GLOBAL enforce_gtid_consistency = ON; SET GLOBAL gtid_mode = OFF_PERMISSIVE;
+             SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = ON",
+        );
+    }
     pipeline.resume(&[("snapshot.mode", "always")]);
     pipeline.assert_copied("late").await;
+    pipeline.database.sql("UPDATE wide SET n = 6; ALTER TABLE wide DROP n, ADD n INT");
+    pipeline.assert_copied("wide").await;
     pipeline.settle();
 
     // Without snapshots, deletes are still derived.
