@@ -277,7 +277,7 @@ fn no_record_is_lost_over_crashes_of_server_and_worker() {
 }
 
 #[test]
-fn nulls_can_be_kept_and_retries_and_skips_are_reported() {
+fn nulls_are_kept_and_retries_and_skips_are_reported() {
     let mut server = HttpServer::start(|_, _| (400, String::new()));
     server.stop();
     let platform = Platform::start(&["t"]);
@@ -285,12 +285,13 @@ fn nulls_can_be_kept_and_retries_and_skips_are_reported() {
     let value = json!({"schema": {"type": "struct", "fields": [field]}, "payload": {"n": null}});
     platform.write("t", &[("", &value.to_string())]);
     let settings = json!({
-        "value.converter": "JsonConverter", "value.converter.replace.null.with.default": false,
+        "value.converter": "JsonConverter",
         "request.body.format": "json", "behavior.on.error": "ignore",
     });
     let config = |path: &str| with(&confluent("t", &server.url(path)), settings.clone());
-    platform.create("default", &config("/default"));
-    platform.create("kept", &with(&config("/kept"), json!({"replace.null.with.default": false})));
+    let replacing = with(&config("/default"), json!({"replace.null.with.default": true}));
+    platform.create("default", &replacing);
+    platform.create("kept", &config("/kept"));
     let incomplete = with(&config("/"), json!({"name": "new", "auth.type": "BASIC"})).to_string();
     let (_, response) =
         platform.request("PUT", "/connector-plugins/HttpSink/config/validate", Some(&incomplete));

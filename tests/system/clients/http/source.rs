@@ -121,7 +121,8 @@ fn the_example_for_jira_works_as_pasted_and_a_bad_element_follows_the_tolerance(
         assert_eq!(request.header("accept"), "application/json");
     }
     let status = platform.status("strict", "RUNNING,FAILED");
-    assert!(status.contains("element 1 of the response has the timestamp yesterday"), "{status}");
+    let reason = "element 1 of the response has a timestamp that is invalid";
+    assert!(status.contains(reason) && !status.contains("yesterday"), "{status}");
     platform.wait_for_status("tolerant", |status| {
         status.contains("skipped an element") && !status.contains("yesterday")
     });
