@@ -155,7 +155,7 @@ async fn undeliverable_changes_are_reported_on_mariadb() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undeliverable_changes_are_reported_on_mysql() {
-    let options = ["--binlog-ignore-db=unlogged", "--log-replica-updates=OFF"];
+    let options = ["--binlog-ignore-db=unlogged", "--log-replica-updates=OFF", "--gtid-mode=OFF"];
     let Some(database) = Database::mysql(&options) else { return };
     let pipeline = Pipeline::start(database);
     pipeline.check_validation();

@@ -171,6 +171,6 @@ async fn topics_follow_their_tables_on_mariadb() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topics_follow_their_tables_on_mysql() {
-    let Some(database) = Database::mysql(&[]) else { return };
+    let Some(database) = Database::mysql(&["--gtid-mode=OFF"]) else { return };
     topics_follow_their_tables(database).await;
 }
