@@ -95,8 +95,16 @@ impl Follower {
     /// Fails if the cluster is unreachable.
     pub fn read_to_end(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            self.cluster.metadata_from_several(&[&self.topic.name]).await?;
-            self.wait_for(self.topic.end_offsets(isolation).await?).await
+            let mut reached = self.wait_for(self.topic.end_offsets(isolation).await?);
+            // The consumer may be fetching from a deposed leader. Its metadata request queues behind
+            // a long-polling fetch, so a reader that has caught up does not wait for it.
+            let topics = [self.topic.name.as_str()];
+            tokio::select! {
+                biased;
+                result = &mut reached => return result,
+                refreshed = self.cluster.metadata_from_several(&topics) => refreshed?,
+            };
+            reached.await
         })
     }
 

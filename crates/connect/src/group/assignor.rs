@@ -3,8 +3,8 @@
 //!
 //! Each member reports the units (connectors and tasks) that it is running, and keeps them where
 //! possible. New units go to the least loaded member. When a worker leaves, its units stay
-//! unassigned for the rebalance delay in case the worker is only restarting, and are then
-//! reassigned.
+//! unassigned in case the worker is only restarting. They are reassigned when the group has its
+//! former size again, or else after the rebalance delay.
 //!
 //! Moving a unit, for example to a new worker, takes two rounds. The first round revokes the unit,
 //! and its owner stops it and rejoins. Only the second round assigns it, so a move never leaves two
@@ -28,6 +28,8 @@ pub struct Assignor {
     previously_assigned: Assignment,
     /// When departed workers' units are reassigned.
     lost_until_ms: Option<u64>,
+    /// The number of members in the last round that awaited no worker.
+    full_size: usize,
 }
 
 /// Outcome of a round.
@@ -70,7 +72,8 @@ impl Assignor {
         let free = desired.iter().filter(|unit| !taken.contains(*unit) && !revoked.contains(*unit));
         let (lost, new): (Vec<&Unit>, Vec<&Unit>) =
             free.partition(|unit| self.previously_assigned.contains(*unit));
-        let remaining_ms = self.remaining_delay_ms(!lost.is_empty(), now_ms, delay_ms);
+        let awaits_worker = !lost.is_empty() && owned.len() < self.full_size;
+        let remaining_ms = self.remaining_delay_ms(awaits_worker, now_ms, delay_ms);
         let due = if remaining_ms == 0 { lost } else { Vec::new() };
         for unit in new.into_iter().chain(due) {
             let Some(member) = least_loaded(&kept, unit) else { break };
@@ -78,6 +81,7 @@ impl Assignor {
             deltas.entry(member).or_default().assigned.insert(unit.clone());
         }
         if remaining_ms == 0 {
+            self.full_size = owned.len();
             for (member, unit) in surplus(&kept, &deltas) {
                 if let Some(units) = kept.get_mut(&member) {
                     units.remove(&unit);
@@ -98,8 +102,8 @@ impl Assignor {
     }
 
     /// Returns the time remaining until departed workers' units are reassigned.
-    fn remaining_delay_ms(&mut self, is_lost: bool, now_ms: u64, delay_ms: u64) -> u64 {
-        if !is_lost {
+    fn remaining_delay_ms(&mut self, awaits_worker: bool, now_ms: u64, delay_ms: u64) -> u64 {
+        if !awaits_worker {
             self.lost_until_ms = None;
             return 0;
         }
@@ -231,6 +235,21 @@ mod tests {
         group.now_ms += 1;
         assert_eq!(group.settle(), 0);
         group.check_complete();
+    }
+
+    #[test]
+    fn a_restarted_worker_gets_its_work_back_without_the_delay() {
+        let mut group = Group {
+            desired: (0..4).map(|task| unit(0, Some(task))).collect(),
+            owned: ["a", "b"].map(|member| (member.to_owned(), Assignment::new())).into(),
+            ..Group::default()
+        };
+        group.settle();
+        let before = group.owned.remove("b").expect("a member");
+        assert_eq!(group.settle(), DELAY);
+        group.owned.insert("c".to_owned(), Assignment::new());
+        assert_eq!(group.settle(), 0);
+        assert_eq!(group.owned["c"], before);
     }
 
     #[test]

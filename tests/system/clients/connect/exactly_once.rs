@@ -127,6 +127,27 @@ async fn leave_open(node: &Node, id: &str, topic: &str) -> Producer {
 }
 
 #[test]
+fn a_sink_skips_aborted_records() {
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    tokio::runtime::Runtime::new().expect("the runtime starts").block_on(async {
+        node.create("t", 1).await;
+        let producer = leave_open(&node, "writer", "t").await;
+        producer.abort_transaction().await.expect("the abort succeeds");
+        node.write("t", 0, 7..8).await;
+    });
+    let output = directory.path().join("out.txt");
+    let sink = format!(
+        "name=out\nconnector.class=FileStreamSink\ntopics=t\nfile={}\n\
+         key.converter=StringConverter\nvalue.converter=StringConverter",
+        output.display()
+    );
+    let _worker = Worker::start(&node, directory.path(), &[], &[&sink]);
+    let written = wait(|| std::fs::read_to_string(&output).ok().filter(|text| text.contains('7')));
+    assert_eq!(written, "7\n");
+}
+
+#[test]
 fn workers_start_despite_open_transactions_of_a_dead_worker() {
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
@@ -160,6 +181,34 @@ fn workers_start_despite_open_transactions_of_a_dead_worker() {
     });
     assert!(!ends.is_empty() && ends.iter().all(|(_, end)| *end > 0), "{ends:?}");
     worker.stop();
+}
+
+#[test]
+fn a_restarted_worker_runs_its_task_before_the_rebalance_delay_ends() {
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let settings =
+        ["exactly.once.source.support=enabled", "scheduled.rebalance.max.delay.ms=300000"];
+    let join = |name: &str| Worker::join(&node, directory.path(), name, &settings);
+    let (leader, second) = (join("leader"), join("second"));
+    let input = directory.path().join("in.txt");
+    std::fs::write(&input, "one\n").expect("the write succeeds");
+    let config = format!(
+        r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"lines"}}"#,
+        input.display()
+    );
+    for name in ["a", "b"] {
+        leader.send("PUT", &format!("/connectors/{name}/config"), Some(&config));
+    }
+    let runs_on = |worker: &Worker| {
+        let task = |name| leader.send("GET", &format!("/connectors/{name}/tasks/0/status"), None).1;
+        let is_own = |task: &String| task.contains("RUNNING") && task.contains(&worker.address);
+        ["a", "b"].map(task).iter().any(is_own).then_some(())
+    };
+    wait(|| runs_on(&second));
+    second.stop();
+    let restarted = join("second");
+    wait(|| runs_on(&restarted));
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn row(columns: &str) -> SchemaAndValue {
     let column = |spec: &str| {
         let name = spec.trim_matches(['#', '?', '=']);
         let (kind, value) = if spec.starts_with('#') {
-            (SchemaType::Int32, Value::Int32(name.len().try_into().unwrap()))
+            (SchemaType::Int32, Value::Int32(name.len().try_into().expect("a short name")))
         } else {
             (SchemaType::String, Value::String(name.to_uppercase()))
         };
