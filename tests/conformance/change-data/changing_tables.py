@@ -55,8 +55,8 @@ def tables(database: Database) -> list[Table]:
     return [
         Table("default_values", defaults),
         Table("default_times", default_times, has_logical_types=True),
-        Table("exact_keys", values, key_type=database.exact_key_type, key=spelling),
-        Table("folded_keys", values, key_type=database.folded_key_type, key="Key{}".format, ignores_case=True),
+        Table("exact_keys", values, key_type=database.exact_key_type, key_of=spelling),
+        Table("folded_keys", values, key_type=database.folded_key_type, key_of="Key{}".format, ignores_case=True),
         Table("readings", values, is_partitioned=True),
         Table("prices", [number("amount"), moment("changed", database)], has_logical_types=True),
         Table("accounts", [replace(label("title"), type="VARCHAR(20) NOT NULL", is_nullable=False), *values]),

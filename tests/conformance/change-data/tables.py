@@ -38,7 +38,7 @@ class Table:
     can_be_created: bool = True
     key_type: str = "INT"
     # Returns a different key for each number.
-    key: Callable[[int], int | str] = int
+    key_of: Callable[[int], int | str] = int
     # Keys that differ only in case are equal.
     ignores_case: bool = False
     is_partitioned: bool = False

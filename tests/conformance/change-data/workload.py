@@ -23,7 +23,7 @@ class Workload:
         return [literal(key) for key in session.values(f"SELECT id FROM {table.name} ORDER BY id")]
 
     def new_key(self, table: Table) -> str:
-        return literal(table.key(next(self.ids)))
+        return literal(table.key_of(next(self.ids)))
 
     def insert(self, session: Session, table: Table, key: str | None = None) -> None:
         values = [key or self.new_key(table), *(column.draw(self.random) for column in table.columns)]
@@ -38,7 +38,7 @@ class Workload:
         """Inserts a row with the same new id into each table, and returns the id."""
         number = next(self.ids)
         for table in self.tables:
-            self.insert(session, table, literal(table.key(number)))
+            self.insert(session, table, literal(table.key_of(number)))
         return number
 
     def change(self, session: Session, count: int, tables: list[Table] | None = None) -> None:

@@ -27,7 +27,6 @@ class SourceTable(Table):
     unique: tuple[str, ...] = ()
     # STORED or VIRTUAL if the table has the generated column `derived`.
     generated: str | None = None
-    is_partitioned: bool = False
     # Only PostgreSQL has these two properties.
     replica_identity: str = "DEFAULT"
     has_row_security: bool = False
