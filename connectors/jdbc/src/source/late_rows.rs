@@ -52,10 +52,9 @@ impl<D: SourceDialect> Scanner<'_, D> {
             return Ok(Findings { blocks, late: None, settled });
         };
         let search = self.compare(window, span).await?;
-        for row in search.ambiguous {
-            window.remove(row);
-        }
-        Ok(Findings { blocks, late: search.late, settled })
+        let late = search.late;
+        window.apply(search);
+        Ok(Findings { blocks, late, settled })
     }
 
     async fn observe(&mut self, window: &mut Window) -> Result<Position, ConnectError> {

@@ -172,8 +172,19 @@ impl Window {
         }
     }
 
+    /// Applies a search of all remembered rows. Ambiguous rows are forgotten so that they are sent
+    /// again. Rows that are gone are forgotten so that a restart finds the same digest.
+    pub fn apply(&mut self, mut search: Search) {
+        search.found.sort_unstable();
+        let is_gone = |row: &RowId| search.found.binary_search(row).is_err();
+        let gone: Vec<RowId> = self.rows.keys().copied().filter(is_gone).collect();
+        for row in gone.into_iter().chain(search.ambiguous) {
+            self.remove(row);
+        }
+    }
+
     /// Forgets all copies of a row, and returns their number.
-    pub fn remove(&mut self, row: RowId) -> u64 {
+    fn remove(&mut self, row: RowId) -> u64 {
         let copies = self.rows.remove(&row).unwrap_or(0);
         self.digest = self.digest.wrapping_sub(hash(&row).wrapping_mul(copies));
         copies
@@ -202,13 +213,21 @@ pub struct Search {
     /// The smallest span that contains the late rows.
     pub late: Option<Span>,
     /// Late rows that cannot be told apart from rows that have been sent.
-    pub ambiguous: Vec<RowId>,
+    ambiguous: Vec<RowId>,
+    /// The remembered rows that still exist.
+    found: Vec<RowId>,
 }
 
 impl Search {
     pub fn new(span: Span) -> Search {
         let current = Span { after: span.after, last: span.after };
-        Search { current, copies: BTreeMap::new(), late: None, ambiguous: Vec::new() }
+        Search {
+            current,
+            copies: BTreeMap::new(),
+            late: None,
+            ambiguous: Vec::new(),
+            found: Vec::new(),
+        }
     }
 
     /// Returns true if the next row has not been sent.
@@ -220,6 +239,9 @@ impl Search {
         if let Some(&sent) = window.rows.get(&row) {
             let copies = self.copies.entry(row).or_default();
             *copies += 1;
+            if *copies == 1 {
+                self.found.push(row);
+            }
             if *copies <= sent {
                 return false;
             }

@@ -42,8 +42,20 @@ impl TestDatabase<'_> {
         };
         // The open transactions delay no other row.
         expect(platform, &[1, 3, 5, 6], false);
+        sql("UPDATE racing SET at = '2024-01-01 00:00:07' WHERE id = 6");
         commit(second);
-        expect(platform, &[1, 2, 3, 5, 6], false);
+        expect(platform, &[1, 2, 3, 5, 6], true);
+
+        // The search that found row 2 has also seen the update, so a restart sends nothing again.
+        platform.read("both-racing", |records| records.len() >= 6);
+        assert_eq!(platform.worker().send("POST", "/connectors/both/tasks/0/restart", None).0, 204);
+        sql(&insert(8));
+        // In the modes with a timestamp, the update is a record too.
+        for (topic, count) in TOPICS.into_iter().zip([6, 7, 7]) {
+            numbers(platform, topic, "id", 6);
+            assert_eq!(platform.read(topic, |all| all.len() >= count).len(), count, "{topic}");
+        }
+
         for (name, _) in MODES {
             let path = format!("/connectors/{name}/offsets");
             until(|| platform.worker().send("GET", &path, None).1, |text| text.contains("digest"));
@@ -51,7 +63,7 @@ impl TestDatabase<'_> {
         platform.kill_worker();
         commit(fourth);
         platform.start_worker();
-        expect(platform, &[1, 2, 3, 4, 5, 6], true);
+        expect(platform, &[1, 2, 3, 4, 5, 6, 8], true);
         for (name, _) in MODES {
             platform.worker().send("DELETE", &format!("/connectors/{name}"), None);
         }
