@@ -12,8 +12,8 @@ use ottla_connect_api::transform::{self, Found};
 
 /// Deliberate differences from Kafka: a substring of the test case, and the reason.
 const KNOWN_DIFFERENCES: &[(&str, &str)] = &[
-    ("{\"text\":\"1.123456789\"", "Kafka rounds the number to a float"),
-    ("{\"text\":\"16777217.5", "the same"),
+    (":\"1.123456789\"", "Kafka rounds the number to a float"),
+    (":\"16777217.5", "the same"),
     (
         "\"fields\":\"id,name,score,flag,at,price",
         "Kafka masks a decimal with a zero that its schema refuses",
@@ -41,6 +41,36 @@ const KNOWN_DIFFERENCES: &[(&str, &str)] = &[
         "the same",
     ),
 ];
+
+/// Cases in which only Ottla may reject a value: a substring of the case, and Kafka's wrong result.
+const REJECTED: [(&str, &str); 5] = [
+    (r#""spec":"name:boolean"#, "a name becomes false"),
+    (
+        r#""spec":"boolean"},"value":{"schema":{"type":"string""#,
+        "a number in a string becomes false",
+    ),
+    (r#""spec":"score:int16"#, "the high bits are cut off"),
+    (r#"{\"type\":\"int8\"},\"payload\":300"#, "300 becomes 44"),
+    (r#"{\"type\":\"int32\"},\"payload\":1.9"#, "1.9 becomes 1"),
+];
+
+/// Edits to the cases in which Kafka alters one field, so that the other fields are still compared:
+/// a substring of the case, the old text and the new text.
+const CORRECTIONS: [(&str, &str, &str); 4] = [
+    // Kafka replaces null with the default, and has no setting for that here.
+    (r#""transform":"Flatten$"#, r#""n":"dflt""#, r#""n":null"#),
+    ("storage.SimpleHeaderConverter", r#"\"n\":\"dflt\""#, r#"\"n\":null"#),
+    // Kafka turns an overflow into the largest integer, or cuts off the high bits.
+    ("id:string,score:int32", r#""l":9000000000"#, r#""l":410065408"#),
+    ("id:string,score:int32", r#""score":1.0E10"#, r#""score":2147483647.0"#),
+];
+
+fn corrected(case: &Json) -> Json {
+    let text = case.to_string();
+    let edits = CORRECTIONS.iter().filter(|(part, ..)| text.contains(part));
+    let edited = edits.fold(text.clone(), |text, (_, old, new)| text.replace(old, new));
+    Json::parse(edited.as_bytes()).expect("JSON")
+}
 
 /// Messages that end in Java-specific details and are compared only up to these phrases.
 const JAVA_SPECIFIC_MARKERS: [&str; 4] = [
@@ -177,6 +207,7 @@ fn results_match_apache_kafka() {
     let envelope = Envelope::new();
     let mut differences = Vec::new();
     for case in &cases {
+        let case = &corrected(case);
         let result = if case.get("transform").is_some() {
             transformed(case, &envelope)
         } else if let Some(text) = case.get("text").and_then(Json::as_str) {
@@ -192,7 +223,10 @@ fn results_match_apache_kafka() {
         }));
         let theirs = sorted(case.get("answer").expect("a response").clone());
         let shown = case.to_string();
+        let is_rejected =
+            ours.get("error").is_some() && REJECTED.iter().any(|(part, _)| shown.contains(part));
         if !is_same(&ours, &theirs)
+            && !is_rejected
             && !KNOWN_DIFFERENCES.iter().any(|(part, _)| shown.contains(part))
         {
             let case = shown.split(",\"answer\"").next().unwrap_or_default();
