@@ -114,7 +114,7 @@ def avro_settings(registry: Registry) -> dict[str, str]:
     settings = {}
     for part in ("key", "value"):
         settings[f"{part}.converter"] = AVRO.class_name
-        settings |= {f"{part}.converter.{name}": value for name, value in (AVRO.settings | {"schema.registry.url": registry.url}).items()}
+        settings[f"{part}.converter.schema.registry.url"] = registry.url
     return settings
 
 

@@ -82,6 +82,8 @@ def draw_flattening(settings: Settings, prefix: str) -> None:
         "replace.null.with.default": ["false", "true"],
     }
     settings.draw(own, options)
+    # By default, Debezium replaces NULL with the column's default.
+    settings.debezium[f"{own}replace.null.with.default"] = settings.both.get(f"{own}replace.null.with.default", "false")
     if settings.random.random() < 0.4:
         (mode, drops), successor = settings.random.choice(list(SUCCESSORS.items()))
         settings.both |= {f"{own}delete.handling.mode": mode, f"{own}drop.tombstones": drops}

@@ -16,7 +16,10 @@ from servers import PATIENCE
 
 
 class DebeziumWorker(Worker):
-    extra_settings: ClassVar = {
+    extra_settings: ClassVar = Worker.extra_settings | {
+        # Otherwise, a null arrives as the default value of its column.
+        "key.converter.replace.null.with.default": "false",
+        "value.converter.replace.null.with.default": "false",
         "plugin.path": os.environ["OTTLA_DEBEZIUM_PLUGINS"],
         "plugin.discovery": "service_load",
         "task.shutdown.graceful.timeout.ms": str(PATIENCE * 1000),
