@@ -155,6 +155,8 @@ pub fn with_schema(value: &Value, schema: &Arc<Schema>) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use ottla_connect_api::config::Properties;
     use ottla_connect_api::data::{Field, SchemaAndValue};
 
@@ -193,6 +195,11 @@ mod tests {
         SchemaAndValue::new(Arc::clone(&schema), Value::Struct(Struct { schema, values }))
     }
 
+    /// Returns the fields and their values. Protobuf orders the fields by number.
+    fn unordered(value: &Value) -> BTreeSet<String> {
+        value.to_string().split([',', '{', '}']).map(str::to_owned).collect()
+    }
+
     /// Follows the migrations, and returns the text of the last version.
     fn migrate<F: Format>(policy: Policy) -> String {
         let format = F::new(&Properties::new());
@@ -215,7 +222,7 @@ mod tests {
             format.write(&parsed, &SchemaAndValue::new(schema, value), &mut bytes).unwrap();
             let schema = format.to_connect_schema(&parsed, &[0], None).unwrap();
             let read = format.read(&parsed, &[0], schema.as_ref(), &bytes).unwrap();
-            assert_eq!(read.to_string(), event.value.to_string());
+            assert_eq!(unordered(&read), unordered(&event.value));
             text = next;
         }
         text
