@@ -4,7 +4,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -32,7 +31,7 @@ final class Pair implements AutoCloseable {
 
     void start() throws Exception {
         if (Exchange.OTHER == Node.Kind.KAFKA && !Files.exists(ottla.data)) ottla.format("--standalone");
-        var starting = CompletableFuture.runAsync(() -> started(kafka, Node.Kind.KAFKA));
+        var starting = Judge.inBackground(() -> started(kafka, Node.Kind.KAFKA));
         started(ottla, Exchange.OTHER);
         starting.get();
     }

@@ -56,7 +56,7 @@ final class ConsumerProtocol {
         }
 
         private Member poll() {
-            polling = CompletableFuture.runAsync(() -> {
+            polling = Judge.inBackground(() -> {
                 while (!stop.get()) consumer.poll(Duration.ofMillis(100));
             });
             return this;

@@ -398,7 +398,7 @@ public final class JavaClients {
                 java.util.stream.Stream.of("group.id", group), java.util.Arrays.stream(configs)).toArray();
             consumer = Cluster.consumer(all);
             consumer.subscribe(List.of(topic), this);
-            polling = CompletableFuture.runAsync(() -> {
+            polling = Judge.inBackground(() -> {
                 while (!stop.get()) consumer.poll(Duration.ofMillis(100));
             });
         }
@@ -539,7 +539,7 @@ public final class JavaClients {
             String doomed = cluster.create("goes", 1);
             var stop = new AtomicBoolean();
             var acked = new AtomicInteger();
-            var load = CompletableFuture.runAsync(() -> {
+            var load = Judge.inBackground(() -> {
                 try (var producer = Cluster.producer(); var other = Cluster.producer("max.block.ms", 1000, "delivery.timeout.ms", 5000,
                         "request.timeout.ms", 2000, "linger.ms", 0)) {
                     while (!stop.get()) {

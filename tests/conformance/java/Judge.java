@@ -2,6 +2,7 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import ottla.ServerProcess;
 
@@ -37,6 +38,11 @@ final class Judge {
         }
         System.out.printf("%d passed, %d failed%n", passed, failed);
         return failed;
+    }
+
+    /** Runs a task in a new thread. The default pool has only one thread on a machine with two cores. */
+    static CompletableFuture<Void> inBackground(Runnable task) {
+        return CompletableFuture.runAsync(task, Thread.ofPlatform()::start);
     }
 
     static void expect(boolean holds, String what) {
