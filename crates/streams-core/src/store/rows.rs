@@ -13,7 +13,7 @@ use crate::error::Result;
 
 /// An encoded store key. Typical keys are stored inline, which saves an allocation per row and a
 /// CPU cache miss per lookup.
-pub(super) type StoreKey = SmallVec<[u8; 48]>;
+pub(super) type StoreKey = SmallVec<u8, 48>;
 
 /// The bounds of a key range.
 pub type Bounds = (Bound<Bytes>, Bound<Bytes>);
