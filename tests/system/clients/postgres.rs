@@ -274,7 +274,9 @@ async fn events_match_debezium() {
     database.query("postgres", "CREATE DATABASE golden");
     database.run("golden", "tables.sql");
     // A periodic check would add a snapshot for the new column, which Debezium does not take.
-    let source = database.source("golden", "status.update.interval.ms=600000");
+    let settings = "status.update.interval.ms=600000\nvalue.converter=JsonConverter\n\
+                    value.converter.replace.null.with.default=true";
+    let source = database.source("golden", settings);
     let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let golden =
         std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl")).expect("the golden events");
@@ -329,7 +331,7 @@ async fn events_match_debezium() {
 /// Intentional differences and their reasons.
 const DIFFERENT: [(&str, &str); 2] = [
     ("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes"),
-    ("large 1 value.payload.after.t", "Debezium replaces an unchanged large value with a placeholder"),
+    ("large 2 value.payload.after.t", "Debezium replaces an unchanged large value with a placeholder"),
 ];
 
 /// Records the paths at which two values differ.

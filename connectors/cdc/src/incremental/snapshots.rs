@@ -238,7 +238,8 @@ impl<C: Cell, E> Snapshots<C, E> {
         let mut bytes = self.list().map_or(0, |list| list.len());
         // A table in progress is queued again, because the request also covers the rows already
         // read.
-        let started = usize::from(self.progress.range.is_some() || self.window.is_some());
+        let is_started = self.progress.range.is_some() || self.window.is_some() || self.is_marked;
+        let started = usize::from(is_started);
         requests.retain(|new| {
             !self.progress.tables.iter().skip(started).any(|known| {
                 (&known.table, &known.filter, &known.surrogate_key, known.refresh)

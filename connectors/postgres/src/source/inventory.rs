@@ -48,7 +48,7 @@ enum State {
 /// The states, in the order of their stored codes.
 const STATES: [State; 3] = [State::Published, State::Unpublished, State::Announced];
 
-/// What has happened to a table as a whole.
+/// A change to a table as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Dropped,

@@ -1,7 +1,7 @@
 //! Keeps the task's warnings about the database up to date.
 //!
 //! The stream says nothing about a table that is unlogged or unpublished, so a running task repeats
-//! the startup checks periodically.
+//! the startup checks periodically. Each check also yields an observation of the tables.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +15,13 @@ use super::unlogged::Tracking;
 use crate::connection::Connection;
 use crate::error::PgError;
 
-/// Minimum ratio of the time between checks to the duration of a check, during which the stream is
-/// not read.
+/// Preferred and minimum ratio of the time between checks to the duration of a check, during which
+/// the stream is not read.
 const PAUSE_FACTOR: u32 = 50;
+const PAUSE_FACTOR_MIN: u32 = 5;
+/// Number of status intervals up to which the preferred ratio applies. Deletes and snapshots wait for
+/// the next check.
+const PAUSE_INTERVALS_MAX: u32 = 3;
 
 /// The reported warnings, and the schedule for checking them again.
 #[derive(Default)]
@@ -74,7 +78,9 @@ impl Monitor {
             Err(error) => return Err(error),
         }
         queries.query("ROLLBACK").await?;
-        self.next_check = Some(started_at + started_at.elapsed() * PAUSE_FACTOR);
+        let duration = started_at.elapsed();
+        let pause = (duration * PAUSE_FACTOR).min(config.status_interval * PAUSE_INTERVALS_MAX);
+        self.next_check = Some(started_at + pause.max(duration * PAUSE_FACTOR_MIN));
         Ok(())
     }
 }

@@ -80,7 +80,7 @@ impl Observation {
     }
 }
 
-/// What a connector knows about its tables between two checks.
+/// The connector's knowledge of its tables between two checks.
 #[derive(Default)]
 pub struct Tracking {
     pub lineage: Lineage,

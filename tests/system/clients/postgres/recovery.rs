@@ -225,6 +225,11 @@ async fn offsets_survive_messages_and_crashes_but_not_a_restore() {
 
     let worker = start(&database, "snapshot.mode=when_needed");
     keys_until(&mut consumer, &mut records, 5).await;
+    database.query("postgres", "INSERT INTO t VALUES (50)");
+    keys_until(&mut consumer, &mut records, 50).await;
+    // The restore has removed a row.
+    let mut values = records.iter().filter_map(ConsumerRecord::value_str);
+    assert!(values.any(|event| event.contains(r#""before":{"id":4}"#)));
     worker.stop();
     let worker = start(&database, "");
     database.query("postgres", "INSERT INTO t VALUES (6)");

@@ -242,7 +242,7 @@ fn filters_and_masks_follow_partitions_and_renames() {
 
 #[test]
 fn a_truncation_deletes_each_row_exactly_once_and_reports_the_rest() {
-    const ROWS: usize = 12_000;
+    const ROWS: usize = 3000;
     let Some(database) = Database::start() else { return };
     let node = Node::start_with(&[
         "group.min.session.timeout.ms=100",

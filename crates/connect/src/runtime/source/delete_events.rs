@@ -49,22 +49,18 @@ impl Template {
     /// Returns the schema of the row in a record of the topic. Without a schema, the key's fields
     /// stand for the row.
     pub fn stored_row(&self, stored: &ConnectRecord, key: &KeyValues) -> Arc<Schema> {
-        let schema = stored.value.schema.as_ref();
-        if let Some((_, row)) = schema.and_then(|schema| schema.field("after"))
-            && row.kind == SchemaType::Struct
-        {
-            return Arc::clone(row);
-        }
-        let mut fields: Vec<Field> = match schema.filter(|schema| !schema.fields.is_empty()) {
-            Some(flattened) => flattened.fields.clone(),
+        let schema = stored.value.schema.as_ref().filter(|schema| !schema.fields.is_empty());
+        let after = schema.and_then(|schema| schema.field("after")).map(|(_, after)| after);
+        let mut fields: Vec<Field> = match after.filter(|row| !row.fields.is_empty()).or(schema) {
+            Some(row) => row.fields.clone(),
             None => key
                 .iter()
                 .filter(|(_, value)| members(value).is_empty())
                 .filter_map(|(name, value)| Some(Field::new(name, Schema::optional(value.kind()?))))
                 .collect(),
         };
-        // The transforms add their fields again.
-        fields.retain(|field| !field.name.starts_with("__"));
+        // The transforms add their fields to a flattened row again.
+        fields.retain(|field| after.is_some() || !field.name.starts_with("__"));
         Arc::new(Schema { fields, ..(*self.row).clone() })
     }
 
@@ -83,7 +79,7 @@ impl Template {
 
     /// Returns true if the template is for rows with this schema.
     pub fn has_row(&self, row: &Arc<Schema>) -> bool {
-        Arc::ptr_eq(&self.row, row) || self.row == *row
+        self.row == *row
     }
 
     /// Finds the values of the key columns in a record of the topic. Returns no values if the

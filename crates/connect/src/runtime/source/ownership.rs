@@ -10,7 +10,7 @@ use ottla_connect_api::record::ConnectRecord;
 
 use super::delete_events::{IDENTITY, member, members};
 
-/// What a record of the topic says about its key.
+/// The meaning of a record for its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The table has a row with this key.

@@ -31,7 +31,7 @@ use super::ownership::{Ownership, Samples, Verdict};
 use super::topic_reader::{Offsets, TopicReader};
 use super::{Commits, SourceRunner, handle_send_error};
 use crate::runtime::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
-use crate::runtime::stages::StageResult;
+use crate::runtime::stages::{Converted, StageResult, Stages};
 use crate::runtime::stall::StallWatch;
 
 /// Memory for the keys of one pass over a topic.
@@ -44,7 +44,7 @@ const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 /// Subject of the warning about a topic that cannot be read at the moment.
 const READ: &str = "reading a topic for deletes";
 
-/// What a task remembers between removals, by the tables' topics before the transforms.
+/// A task's state between removals, by the tables' topics before the transforms.
 pub struct Removals {
     client: ClientConfig,
     marks: BTreeMap<String, Offsets>,
@@ -68,11 +68,12 @@ struct Plan {
     format: Option<(Template, Ownership)>,
     /// The template for the last stored row, if the source does not know the table's columns.
     adopted: Option<Arc<Template>>,
+    is_schema_rejected: bool,
     /// Reasons why some rows get no delete.
     gaps: Vec<&'static str>,
 }
 
-/// How a row is deleted.
+/// The parts of a row's delete.
 struct Row {
     event: Event,
     key_schema: Option<Bytes>,
@@ -109,6 +110,8 @@ const KEYLESS: &str = "records without a key cannot be deleted; hint: set messag
 const UNREADABLE: &str = "the connector's converters cannot read some of the records";
 const SHARED: &str = "some records do not show which table they belong to; hint: keep the table's \
     name in the records, as ByLogicalTableRouter and ExtractNewRecordState's add.fields do";
+const REJECTED: &str = "the converter rejects delete events for a dropped table; hint: set \
+    tombstones.on.delete=true";
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
 
 impl SourceRunner {
@@ -171,7 +174,14 @@ impl SourceRunner {
     /// deletes.
     async fn plan(&mut self, request: Removal) -> Result<Option<Plan>, ConnectError> {
         let topic = request.event.topic.clone();
-        let mut plan = Plan { request, topic, format: None, adopted: None, gaps: Vec::new() };
+        let mut plan = Plan {
+            request,
+            topic,
+            format: None,
+            adopted: None,
+            is_schema_rejected: false,
+            gaps: Vec::new(),
+        };
         let request = &plan.request;
         let Some(mut template) = Template::new(&request.event) else {
             if let Ok(Some(routed)) = self.probe(request.event.clone()).await {
@@ -324,12 +334,13 @@ impl SourceRunner {
     /// Transforms and converts the records that delete a row.
     async fn deletes(
         &mut self,
-        plan: &Plan,
+        plan: &mut Plan,
         hash: u64,
         key: &StoredKey,
         row: Row,
         partitions: i32,
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
+        let is_adopted = matches!(row.event, Event::Derived(_, Some(_)));
         let event = match (row.event, &plan.format) {
             (Event::Built(event), _) => *event,
             (Event::Derived(values, Some(template)), _) => template.delete(&values),
@@ -348,9 +359,12 @@ impl SourceRunner {
             if key_hash(&record.key.value) != hash {
                 record.key = SchemaAndValue::NULL;
             }
-            let Some(converted) = stages.to_bytes(policy, &record, &mut report).await? else {
-                continue;
+            let converted = if is_adopted && !record.value.value.is_null() {
+                plan.convert_adopted(stages, &record).await
+            } else {
+                stages.to_bytes(policy, &record, &mut report).await?
             };
+            let Some(converted) = converted else { continue };
             // If the key's format has changed, the delete must still precede the row's next record.
             let current = converted.key.filter(|current| *current != key.bytes);
             let partition = current.map(|current| partition_for_key(&current, partitions));
@@ -451,6 +465,26 @@ impl Plan {
             }
         }
         Some(Event::Derived(key, self.adopted.clone()))
+    }
+
+    /// Converts a delete event whose schema comes from the topic. A converter may not restore a
+    /// schema exactly, and the registry may then reject it. The tombstones still delete the rows.
+    async fn convert_adopted(
+        &mut self,
+        stages: &Stages,
+        event: &ConnectRecord,
+    ) -> Option<Converted> {
+        if !self.is_schema_rejected {
+            let policy = ErrorPolicy::new(&Properties::new());
+            match stages.to_bytes(&policy, event, &mut |_| {}).await {
+                Ok(converted) => return converted,
+                Err(_) => self.is_schema_rejected = true,
+            }
+        }
+        if !self.request.has_tombstones {
+            self.add_gap(REJECTED);
+        }
+        None
     }
 
     fn add_gap(&mut self, gap: &'static str) {
