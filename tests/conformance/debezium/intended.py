@@ -421,6 +421,13 @@ def columns_of_deletes(d: Difference) -> bool:
     return d.ottla == ABSENT and d.column not in written
 
 
+@rule(POSTGRES_SINK, "columns/COLUMN/(default|nullable)|row/COLUMN", "uuid")
+def placeholder_defaults(d: Difference) -> bool:
+    """The nil UUID also stands for gen_random_uuid(). Debezium gives it to the rows that predate the column, Ottla gives null."""
+    is_nil = d.case.defaults.get(d.column) == "'00000000-0000-0000-0000-000000000000'"
+    return is_nil and d.ottla is (True if d.field.endswith("/nullable") else None)
+
+
 @rule(POSTGRES_SINK, "row/COLUMN", r"(real|float8)(\[\])?")
 def non_finite_numbers(d: Difference) -> bool:
     """Kafka's JsonConverter reads NaN and infinity as 0."""
