@@ -11,6 +11,7 @@ from spark import Spark
 def pytest_addoption(parser):
     parser.addoption("--events", help="run only these events, separated by commas")
     parser.addoption("--without-spark", action="store_true", help="read Iceberg tables only with pyiceberg and DuckDB")
+    parser.addoption("--without-sql", action="store_true", help="create no SQL tables")
     parser.addoption("--settle", type=float, default=PATIENCE, help="the seconds that targets have to catch up")
 
 

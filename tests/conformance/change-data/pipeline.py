@@ -53,7 +53,6 @@ class Pipeline:
         self.workload = Workload(random, self.tables)
         self.create_tables()
         (ballast,) = self.topics(Table(BALLAST))
-        self.node.create(ballast, "off", partitions=1)
         self.markers = Markers(self.node, ballast)
 
         copy = start(database)

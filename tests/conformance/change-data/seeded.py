@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from harness import Processes, read_seed
 
-# A round takes a few minutes. This limit only ends a test that hangs.
+# A round takes several minutes. This limit only ends a test that hangs.
 ROUND_TIMEOUT_SECONDS = 1500
 
 
