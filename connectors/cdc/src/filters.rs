@@ -175,6 +175,11 @@ impl Filter {
         !include.is_empty() && include.items.iter().all(|item| is_plain(item))
     }
 
+    /// Returns true if `table.include.list` is set and matches the table.
+    pub fn includes_table(&self, schema: &str, table: &str) -> bool {
+        self.tables.include.matches(&format!("{schema}.{table}"))
+    }
+
     /// Returns true if `table.exclude.list` matches the table.
     pub fn excludes_table(&self, schema: &str, table: &str) -> bool {
         self.tables.exclude.matches(&format!("{schema}.{table}"))

@@ -24,8 +24,7 @@ pub fn record<'a>(
     config.derives_deletes.then(|| {
         let event = events.event(Operation::Delete, Some(row), None, source, now_ns);
         // Only a transform can route two tables to one topic.
-        let are_needed = config.has_transforms && scope != Scope::Mark;
-        let tables = tables.take_while(|_| are_needed);
+        let tables = tables.take_while(|_| config.has_transforms);
         let others =
             tables.filter(|(schema, name)| *schema != events.schema || *name != events.name);
         let others = others.map(|(schema, name)| OtherTable {

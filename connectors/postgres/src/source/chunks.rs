@@ -56,6 +56,8 @@ pub struct Queries<'a> {
     types: &'a mut PgTypes,
     chunks: &'a mut Chunks,
     lineage: &'a mut Lineage,
+    /// Whether no signal has requested the snapshot in progress.
+    is_automatic: bool,
     via_partition_root: bool,
 }
 
@@ -67,6 +69,7 @@ impl Reader {
     ) -> (&'a mut Signals, Queries<'a>) {
         let Reader { signals, config, types, chunks, tracking, via_partition_root, .. } = self;
         let lineage = &mut tracking.lineage;
+        let is_automatic = signals.is_refreshing();
         (
             signals,
             Queries {
@@ -75,6 +78,7 @@ impl Reader {
                 types,
                 chunks,
                 lineage,
+                is_automatic,
                 via_partition_root: *via_partition_root,
             },
         )
@@ -125,11 +129,19 @@ impl Queries<'_> {
             .map_err(failure)?;
         let condition = format!("c.oid = to_regclass({})", literal(&table));
         self.lineage.refresh(self.connection, &condition, self.config).await.map_err(failure)?;
+        if self.lineage.hides(&(schema.to_owned(), name.to_owned()), self.config) {
+            return Err(ChunkError::Missing("the table is excluded by another name".to_owned()));
+        }
         if let Some(problem) = &self.lineage.problem {
             return Err(ChunkError::Rejected(problem.message.clone()));
         }
         facts.aliases = self.lineage.aliases_of(schema, name);
         let events = self.events(&facts).await?;
+        let hides_columns = facts.unpublished.iter().any(|column| events.has_column(column));
+        if self.is_automatic && (facts.has_row_filter || hides_columns) {
+            let reason = "it would publish rows or columns that the publication leaves out";
+            return Err(ChunkError::Rejected(reason.to_owned()));
+        }
         let definition = &facts.definition;
         let names: Vec<String> = definition.columns.iter().map(|item| item.name.clone()).collect();
         // Deletes identify rows by the replica identity, which may differ from the primary key.

@@ -57,8 +57,8 @@ pub struct SourceConfig {
     pub table_filters: String,
     /// The entries of `table.include.list`, without escapes.
     listed_tables: Vec<String>,
-    /// Whether a filter or a mask selects columns by name.
-    pub has_column_patterns: bool,
+    /// Whether a pattern selects columns or excludes tables, and must follow them to new names.
+    pub follows_names: bool,
     /// The policy for a decimal NaN or infinity that null can replace.
     pub non_finite_tolerance: Tolerance,
     pub slot: String,
@@ -118,9 +118,10 @@ impl SourceConfig {
                 .iter()
                 .map(|item| item.replace('\\', ""))
                 .collect(),
-            has_column_patterns: properties
-                .iter()
-                .any(|(key, value)| key.starts_with("column.") && !value.trim().is_empty()),
+            follows_names: properties.iter().any(|(key, value)| {
+                (key.starts_with("column.") || key == "table.exclude.list")
+                    && !value.trim().is_empty()
+            }),
             // Debezium also writes null for these values.
             non_finite_tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES]).lenient(),
             slot: settings.string("slot.name"),
@@ -174,8 +175,8 @@ impl SourceConfig {
     }
 
     /// Returns true if `table.include.list` has the table's own name rather than a wildcard.
-    pub fn lists(&self, table: &ListedTable) -> bool {
-        self.listed_tables.iter().any(|item| item.eq_ignore_ascii_case(&table.full_name()))
+    pub fn lists(&self, (schema, name): &(String, String)) -> bool {
+        self.listed_tables.iter().any(|item| item.eq_ignore_ascii_case(&format!("{schema}.{name}")))
     }
 
     /// Returns true if the initial snapshot reads the captured table with this qualified name.

@@ -26,14 +26,27 @@ pub struct Inventory {
 struct Entry {
     id: u32,
     state: State,
-    /// The file of each table that stores the rows, by the table's ID.
-    files: BTreeMap<u32, u32>,
+    /// The tables that store the rows, by their IDs.
+    files: BTreeMap<u32, Part>,
+    /// A hash of the primary key's column numbers; 0 without a primary key.
+    primary_key: u16,
     /// The hash of each column's name, in the order of their numbers; 0 if it is not captured.
     names: Vec<u16>,
     /// Hashes that change when a key column, or another column, is altered.
     key_version: u16,
     value_version: u16,
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Part {
+    /// The file's number, or [`TRUNCATED`].
+    file: u32,
+    /// The transaction that attached the partition.
+    link: u32,
+}
+
+/// Stands for a file that a streamed truncation has replaced.
+const TRUNCATED: u32 = 0;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
@@ -67,8 +80,8 @@ pub struct Difference {
     pub change: Option<Change>,
     /// The partitions that may have brought rows with them.
     pub attached: Vec<u32>,
-    /// The partitions that have a new file, after a truncation or a `VACUUM FULL`. The stream
-    /// reports neither if it sends their changes under the root table's name.
+    /// The table or the partitions that have a new file, which the stream has not explained. The
+    /// cause is `VACUUM FULL`, `SET LOGGED`, or the truncation of a partition under its root's name.
     pub refiled: Vec<u32>,
 }
 
@@ -145,6 +158,23 @@ impl Inventory {
         self.tables
             .insert(name.clone(), Entry { id, state: State::Announced, names, ..Entry::default() });
         true
+    }
+
+    /// Notes a streamed truncation of a table without partitions. Returns true if it is the first
+    /// since the last comparison.
+    pub fn truncate(&mut self, name: &TableName, id: u32) -> bool {
+        let part = self.tables.get_mut(name).and_then(|entry| entry.files.get_mut(&id));
+        part.is_some_and(|part| std::mem::replace(&mut part.file, TRUNCATED) != TRUNCATED)
+    }
+
+    /// Returns the ID of the table with this name.
+    pub fn id(&self, name: &TableName) -> Option<u32> {
+        self.tables.get(name).map(|entry| entry.id)
+    }
+
+    /// Keeps an earlier inventory's description of a table, which leaves it to the next comparison.
+    pub fn postpone(&mut self, earlier: &Inventory, name: &TableName) {
+        self.tables.extend(earlier.tables.get(name).map(|entry| (name.clone(), entry.clone())));
     }
 
     /// Returns the inventory for a later reading, and what has happened in between.
@@ -228,7 +258,10 @@ impl Reading<'_> {
         let is_sent =
             if self.via_partition_root { !table.is_partition } else { !table.is_partitioned };
         let cdc = &self.config.cdc;
-        is_sent && cdc.filter.has_table(schema, name) && !cdc.signals.is_table(schema, name)
+        is_sent
+            && cdc.filter.has_table(schema, name)
+            && !cdc.signals.is_table(schema, name)
+            && !self.lineage.hides(&table.name, self.config)
     }
 
     fn entry(&self, table: &StoredTable) -> Entry {
@@ -256,12 +289,19 @@ impl Reading<'_> {
                 publication.has_all_tables || publication.tables.contains(&table.name)
             });
         let parts = self.relations.with_partitions(table).into_iter();
+        let primary = table.columns.iter().filter(|column| column.is_primary);
+        let primary: Vec<u8> = primary.flat_map(|column| column.number.to_le_bytes()).collect();
         Entry {
+            primary_key: if primary.is_empty() {
+                0
+            } else {
+                short_hash(primary.into_iter()).max(1)
+            },
             id: table.id,
             state: if is_published { State::Published } else { State::Unpublished },
             files: parts
                 .filter(|part| !part.is_partitioned)
-                .map(|part| (part.id, part.file))
+                .map(|part| (part.id, Part { file: part.file, link: part.link }))
                 .collect(),
             names,
             key_version: version(&is_key),
@@ -278,17 +318,21 @@ impl Reading<'_> {
         difference: &mut Difference,
     ) -> Option<Change> {
         let mut is_rewritten = false;
-        for (id, file) in &new.files {
+        for (id, Part { file, link }) in &new.files {
             let part = self.relations.get(*id)?;
             let is_created_in_place = || {
                 let mut family = self.relations.with_ancestors(part).into_iter();
                 family.all(|one| !one.is_partition || one.was_created_attached)
             };
             match old.files.get(id) {
-                Some(known) if known == file => {}
-                Some(_) => {
+                // The partition may have changed while it was detached.
+                Some(known) if table.is_partitioned && known.link != *link => {
+                    return Some(Change::Replaced);
+                }
+                Some(known) if known.file == *file => {}
+                Some(known) => {
                     is_rewritten = true;
-                    difference.refiled.extend(table.is_partitioned.then_some(*id));
+                    difference.refiled.extend((known.file != TRUNCATED).then_some(*id));
                 }
                 None if !is_created_in_place() => difference.attached.push(*id),
                 None => difference.refiled.extend((file != id).then_some(*id)),
@@ -296,7 +340,8 @@ impl Reading<'_> {
         }
         let is_detached = old.files.keys().any(|id| !new.files.contains_key(id));
         // `VACUUM FULL` alters no column, and `SET NOT NULL` writes no file.
-        if is_detached || (is_rewritten && old.key_version != new.key_version) {
+        let has_new_key = new.primary_key != 0 && new.primary_key != old.primary_key;
+        if is_detached || has_new_key || (is_rewritten && old.key_version != new.key_version) {
             return Some(Change::Replaced);
         }
         let parts = self.relations.with_partitions(table);
@@ -324,12 +369,20 @@ impl Entry {
         let hashes =
             hashes.map(|digits| u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
         let hashes: Vec<u16> = hashes.collect::<Option<_>>()?;
-        let [key_version, value_version, names @ ..] = hashes.as_slice() else { return None };
+        let [primary_key, key_version, value_version, names @ ..] = hashes.as_slice() else {
+            return None;
+        };
         let files: Vec<u32> = files.elements().iter().map(number).collect::<Option<_>>()?;
         let entry = Entry {
             id: number(id)?,
             state: *STATES.get(number::<usize>(state)?)?,
-            files: files.as_chunks::<2>().0.iter().map(|[id, file]| (*id, *file)).collect(),
+            files: files
+                .as_chunks::<3>()
+                .0
+                .iter()
+                .map(|&[id, file, link]| (id, Part { file, link }))
+                .collect(),
+            primary_key: *primary_key,
             names: names.to_vec(),
             key_version: *key_version,
             value_version: *value_version,
@@ -339,8 +392,10 @@ impl Entry {
 
     fn to_json(&self, (schema, name): &TableName) -> Json {
         let state = STATES.iter().position(|state| *state == self.state).expect("all are listed");
-        let files = self.files.iter().flat_map(|(id, file)| [*id, *file]);
-        let hashes = [&self.key_version, &self.value_version].into_iter().chain(&self.names);
+        let files = self.files.iter().flat_map(|(id, part)| [*id, part.file, part.link]);
+        let hashes = [&self.primary_key, &self.key_version, &self.value_version]
+            .into_iter()
+            .chain(&self.names);
         Json::Array(vec![
             schema.as_str().into(),
             name.as_str().into(),

@@ -1,5 +1,6 @@
 //! Remembers the names under which filters and masks have matched a column, so that they follow it
-//! into partitions and through renames. A connector without such patterns keeps nothing here.
+//! into partitions, copies and rebuilt tables, and through renames.
+//! A connector without such patterns keeps nothing here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use ottla_connectors_cdc::filters::KnownColumn;
 
 use super::checks::Problem;
 use super::config::SourceConfig;
+use super::exclusions::Exclusions;
 use super::relations::{Relations, StoredTable, TableName, number};
 use crate::connection::Connection;
 use crate::error::PgError;
@@ -28,6 +30,9 @@ pub struct Lineage {
     relations: Arc<Relations>,
     /// Names by table ID.
     history: BTreeMap<u32, Names>,
+    exclusions: Exclusions,
+    /// The highest table ID when the history began. Only later tables can be copies.
+    first_id: Option<u32>,
     /// Whether the history has changed since it was last serialized.
     pub is_unsaved: bool,
     /// A pattern that was meant to hide a column, but matches nothing.
@@ -52,8 +57,11 @@ impl Lineage {
             };
             Some((number(id)?, names))
         };
+        let tables = json.get("tables").map(Json::elements).unwrap_or_default();
         Lineage {
-            history: json.elements().iter().filter_map(table).collect(),
+            history: tables.iter().filter_map(table).collect(),
+            exclusions: json.get("excluded").map(Exclusions::from_json).unwrap_or_default(),
+            first_id: json.get("first_id").and_then(number),
             ..Lineage::default()
         }
     }
@@ -74,7 +82,11 @@ impl Lineage {
                 Json::object(columns),
             ])
         };
-        Json::Array(self.history.iter().map(table).collect())
+        Json::object([
+            ("tables", Json::Array(self.history.iter().map(table).collect())),
+            ("excluded", self.exclusions.to_json()),
+            ("first_id", self.first_id.map_or(Json::Null, |id| i64::from(id).into())),
+        ])
     }
 
     /// Reads all tables again if the table that meets a condition on `pg_class c` has changed.
@@ -84,7 +96,7 @@ impl Lineage {
         condition: &str,
         config: &SourceConfig,
     ) -> Result<(), PgError> {
-        if !config.has_column_patterns {
+        if !config.follows_names {
             return Ok(());
         }
         let found = Relations::read(queries, condition).await?;
@@ -96,10 +108,15 @@ impl Lineage {
 
     /// Records the current names, and checks the patterns against them.
     pub fn update(&mut self, relations: &Arc<Relations>, config: &SourceConfig) {
-        if !config.has_column_patterns || (!relations.is_empty() && self.relations == *relations) {
+        if !config.follows_names || (!relations.is_empty() && self.relations == *relations) {
             return;
         }
         self.relations = Arc::clone(relations);
+        let before = self.exclusions.clone();
+        self.exclusions.update(relations, config);
+        self.is_unsaved |= self.exclusions != before || self.first_id.is_none();
+        self.first_id
+            .get_or_insert_with(|| relations.iter().map(|table| table.id).max().unwrap_or(0));
         let filter = &config.cdc.filter;
         let is_captured = |table: &StoredTable| filter.has_table(&table.name.0, &table.name.1);
         let captured = relations.iter().filter(|table| is_captured(table));
@@ -152,11 +169,40 @@ impl Lineage {
         self.history.insert(id, names);
     }
 
-    /// Forgets the tables that no longer existed at a time that the stream has passed.
+    /// Records a name that the filters exclude, which the table may have given up since.
+    pub fn record_excluded(&mut self, id: u32, name: &TableName, config: &SourceConfig) {
+        self.is_unsaved |= self.exclusions.record(id, name, config);
+    }
+
+    /// Forgets the tables that no longer existed at a time that the stream has passed. The renames of
+    /// a dropped table are kept until another table has taken its name and its history.
     pub fn prune(&mut self, earlier: &Relations) {
+        let relations = &self.relations;
+        let exists = |id: u32| earlier.get(id).or(relations.get(id)).is_some();
+        let is_awaited = |names: &Names| {
+            (names.tables.len() > 1 || names.columns.values().any(|former| former.len() > 1))
+                && !names.tables.iter().any(|name| relations.named(name).is_some())
+        };
         let count = self.history.len();
-        self.history.retain(|id, _| earlier.get(*id).or(self.relations.get(*id)).is_some());
-        self.is_unsaved |= self.history.len() != count;
+        self.history.retain(|id, names| exists(*id) || is_awaited(names));
+        self.is_unsaved |= self.exclusions.prune(exists) || self.history.len() != count;
+    }
+
+    /// Returns true if the table that now has this name is excluded by another name.
+    pub fn hides(&self, name: &TableName, config: &SourceConfig) -> bool {
+        self.relations.named(name).is_some_and(|table| self.hides_id(table.id, name, config))
+    }
+
+    /// Returns true if a table that had this name at the time of a change is excluded by another name.
+    pub fn hides_id(&self, id: u32, name: &TableName, config: &SourceConfig) -> bool {
+        self.exclusions.hides(id, name, config)
+            || (self.relations.get(id).is_none()
+                && self.exclusions.hides_unseen(name, &self.relations, config))
+    }
+
+    /// Returns the warnings about tables that are excluded by a former name.
+    pub fn warnings(&self, config: &SourceConfig) -> Vec<String> {
+        self.exclusions.warnings(&self.relations, config)
     }
 
     /// Returns the aliases of the table that now has this name.
@@ -199,10 +245,33 @@ impl Lineage {
         aliases
     }
 
-    /// Returns the current and former names of a table and of its ancestors.
+    /// Returns the current and former names of a table, of its ancestors, and of the tables that it
+    /// copies or replaces.
     fn names(&self, table: &StoredTable) -> Names {
         let mut names = self.history.get(&table.id).cloned().unwrap_or_default();
-        for relative in self.relations.with_ancestors(table) {
+        let mut relatives = self.relations.with_ancestors(table);
+        let is_new = self.first_id.is_some_and(|first| table.id > first) && !table.is_partition;
+        for (id, history) in self.history.iter().filter(|(id, _)| **id != table.id) {
+            let other = self.relations.get(*id);
+            relatives.extend(other.filter(|other| is_new && is_copy(table, other)));
+            // The history of a partition also has the names of its ancestors.
+            if history.tables.contains(&table.name)
+                && other.is_none_or(|other| other.parents.is_empty())
+            {
+                names.tables.extend(history.tables.iter().cloned());
+                for column in &table.columns {
+                    for former in history.columns.values().filter(|all| all.contains(&column.name))
+                    {
+                        names
+                            .columns
+                            .entry(column.number)
+                            .or_default()
+                            .extend(former.iter().cloned());
+                    }
+                }
+            }
+        }
+        for relative in relatives {
             names.tables.insert(relative.name.clone());
             let Some(history) = self.history.get(&relative.id) else { continue };
             names.tables.extend(history.tables.iter().cloned());
@@ -216,4 +285,14 @@ impl Lineage {
         }
         names
     }
+}
+
+/// Returns true if a table looks like a copy that is made to rebuild another table. The catalogs do
+/// not record `LIKE`, so the names decide. A rebuild may drop one column of a wider table.
+fn is_copy(table: &StoredTable, original: &StoredTable) -> bool {
+    let is_named_alike = table.name.1.contains(&original.name.1) || table.name.0 == "repack";
+    let missing = || original.columns.iter().filter(|column| table.column(&column.name).is_none());
+    is_named_alike
+        && table.id > original.id
+        && missing().count() <= usize::from(original.columns.len() > 3)
 }

@@ -10,6 +10,7 @@ mod commits;
 mod config;
 mod definition;
 mod events;
+mod exclusions;
 mod facts;
 #[cfg(test)]
 mod fixtures;

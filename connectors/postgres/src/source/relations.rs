@@ -25,6 +25,8 @@ pub struct StoredTable {
     pub file: u32,
     /// The tables that it inherits from, or is a partition of.
     pub parents: Vec<u32>,
+    /// The transaction that attached the table to its parent, or 0.
+    pub link: u32,
     /// Whether the table is known never to have been renamed.
     pub has_first_name: bool,
     /// Whether the table is known to have been a partition since its creation.
@@ -42,6 +44,7 @@ pub struct StoredColumn {
     pub version: u32,
     /// Whether a unique index has the column.
     pub is_unique: bool,
+    pub is_primary: bool,
     /// Whether it is an integer column of the primary key.
     pub is_integer_key: bool,
     /// Whether the rows that existed when the column was added got its default.
@@ -157,6 +160,7 @@ fn parse_table(row: &Row) -> Option<StoredTable> {
         is_logged: flag(table, "logged"),
         file: number(table.get("file")?)?,
         parents: items(table, "parents").iter().map(number).collect::<Option<_>>()?,
+        link: table.get("link").and_then(number).unwrap_or(0),
         has_first_name: flag(table, "first_name"),
         was_created_attached: flag(table, "created_attached"),
         columns: items(table, "columns").iter().map(parse_column).collect::<Option<_>>()?,
@@ -169,6 +173,7 @@ fn parse_column(column: &Json) -> Option<StoredColumn> {
         name: text(column, "name")?,
         version: number(column.get("version")?)?,
         is_unique: flag(column, "unique"),
+        is_primary: flag(column, "primary"),
         is_integer_key: flag(column, "integer_key"),
         is_backfilled: flag(column, "backfilled"),
     })

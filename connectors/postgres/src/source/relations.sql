@@ -12,6 +12,7 @@ SELECT json_build_object(
   'logged', c.relpersistence = 'p',
   'file', c.relfilenode::bigint,
   'parents', (SELECT json_agg(inhparent::bigint ORDER BY inhseqno) FROM pg_inherits WHERE inhrelid = c.oid),
+  'link', (SELECT max(xmin::text::bigint) FROM pg_inherits WHERE inhrelid = c.oid),
   'first_name', t.xmin = origin.xmin AND t.cmin = origin.cmin,
   'created_attached', c.relispartition AND own.has_original,
   'columns', own.columns)
@@ -29,6 +30,7 @@ CROSS JOIN LATERAL (
       'name', a.attname,
       'version', a.xmin::text::bigint,
       'unique', a.attnum = ANY (unique_numbers),
+      'primary', a.attnum = ANY (primary_numbers),
       'integer_key', a.attnum = ANY (primary_numbers) AND a.atttypid IN (20, 21, 23),
       'backfilled', {HAS_MISSING}
     ) ORDER BY a.attnum) AS columns

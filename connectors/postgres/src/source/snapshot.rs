@@ -36,7 +36,7 @@ const WARNING_DELAY: Duration = Duration::from_secs(10);
 /// Maximum number of table names in one batch of removals.
 const LISTED_TABLES_MAX: usize = 100_000;
 /// SQLSTATE for a lock held by another transaction.
-const LOCKED: &str = "55P03";
+pub const LOCKED: &str = "55P03";
 /// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
 /// time out on the same table.
 pub const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
@@ -65,8 +65,9 @@ impl Reader {
             timeline: timeline::current(queries).await?,
             ..Position::default()
         };
-        // The topics may have rows from an earlier attempt or from before a gap, even without an offset.
-        let mut replaces = self.config.cdc.derives_deletes;
+        // The topics may have rows from an earlier attempt or from before a gap. Those of a new
+        // connector are somebody else's.
+        let mut replaces = self.position.is_some();
         let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
         if mode == SnapshotMode::InitialOnly {
             let lsn = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
@@ -77,6 +78,8 @@ impl Reader {
         } else {
             let known = self.check_slot(queries).await?;
             let has_slot = known.is_some();
+            // A worker can be killed before it has committed its first offset.
+            replaces |= has_slot || self.abandoned.is_some();
             if has_slot && mode == SnapshotMode::NoData {
                 // Streaming starts at the slot's own position.
                 self.position =
@@ -135,7 +138,15 @@ impl Reader {
             // stream will not deliver.
             let all = catalog::relations(queries, &survey::TABLES).await.map_err(failed(action))?;
             self.tables = survey::captured(&all, self.via_partition_root, &self.config)?;
-            self.tables.retain(|table| self.config.snapshots(&table.full_name()));
+            self.tracking
+                .lineage
+                .refresh(queries, "true", &self.config)
+                .await
+                .map_err(failed(action))?;
+            self.tables.retain(|table| {
+                self.config.snapshots(&table.full_name())
+                    && !self.tracking.lineage.hides(&table.owned_names(), &self.config)
+            });
             let names: Vec<_> = self.tables.iter().map(ListedTable::full_name).collect();
             self.config.cdc.check_selects(&names);
             self.lock(queries).await?;
@@ -143,6 +154,7 @@ impl Reader {
             let at = position.snapshot_lsn.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
             self.position = Some(position.clone());
+            let replaces = replaces && self.config.cdc.derives_deletes;
             let copied = self.snapshot_tables(queries, &position, replaces).await;
             self.snapshot_failures.check(copied)?;
         }

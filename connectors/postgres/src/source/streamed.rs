@@ -56,12 +56,23 @@ impl Reader {
             names: columns.iter().map(|column| column.name.clone()).collect(),
             identity: columns.iter().map(|column| column.is_key).collect(),
         };
+        let id = relation.id;
         if !self.config.cdc.filter.has_table(schema, name) {
+            self.track_excluded(&streamed.full_name, id);
             return Ok(streamed);
         }
         // The transaction may have altered the table.
         self.chunks.commits.wait_until_visible(queries).await?;
         let read_error = || failed("cannot read a table's definition");
+        let lineage = &mut self.tracking.lineage;
+        let condition = format!("c.oid = {id}");
+        lineage.refresh(queries, &condition, &self.config).await.map_err(read_error())?;
+        if lineage.hides_id(id, &streamed.full_name, &self.config) {
+            return Ok(streamed);
+        }
+        if let Some(problem) = &lineage.problem {
+            return Err(problem.clone().into());
+        }
         if columns.iter().any(|column| !self.types.contains_key(&column.type_id)) {
             self.types = catalog::types(queries).await.map_err(read_error())?;
         }
@@ -74,14 +85,7 @@ impl Reader {
             self.config.cdc.naming.check_topics(self.tables.iter().map(ListedTable::names))?;
         }
         let now = current_facts(queries, &self.config.publication, &relation).await;
-        let id = relation.id;
         streamed.facts = definition::at_change(relation, now.map_err(read_error())?);
-        let lineage = &mut self.tracking.lineage;
-        let condition = format!("c.oid = {id}");
-        lineage.refresh(queries, &condition, &self.config).await.map_err(read_error())?;
-        if let Some(problem) = &lineage.problem {
-            return Err(problem.clone().into());
-        }
         let names: Vec<&str> = streamed.names.iter().map(String::as_str).collect();
         self.track_announced(&streamed.full_name, id, &names);
         streamed.facts.aliases = self.tracking.lineage.aliases(id, &names);

@@ -32,6 +32,8 @@ pub struct Survey {
     pub observation: Observation,
     /// A pattern that fails to hide its column.
     leak: Option<Problem>,
+    /// Warnings about renamed tables that stay excluded.
+    renamed: Vec<String>,
     unwritable: Unwritable,
     /// Whether changes to partitions are, or will be, published under the root table's name.
     pub via_partition_root: bool,
@@ -65,7 +67,10 @@ impl Survey {
             Some(publication) => publication.via_partition_root,
             None => config.via_partition_root.unwrap_or_else(|| !is_sent(false) && is_sent(true)),
         };
-        let captured = captured(&all, via_partition_root, config);
+        let mut captured = captured(&all, via_partition_root, config);
+        if let Ok(tables) = &mut captured {
+            tables.retain(|table| !lineage.hides(&table.owned_names(), config));
+        }
         let tables = captured.as_deref().unwrap_or_default();
         let mut facts = facts::tables(queries, &config.publication, tables).await?;
         for facts in &mut facts {
@@ -81,6 +86,7 @@ impl Survey {
             all,
             observation,
             leak: lineage.problem.clone(),
+            renamed: lineage.warnings(config),
             via_partition_root,
             captured,
         })
@@ -94,8 +100,10 @@ impl Survey {
     /// Returns a problem for each unlogged table that a new connector names. A connector that already
     /// runs keeps capturing its other tables.
     pub fn listed_unlogged(&self, config: &SourceConfig) -> Vec<Problem> {
-        let listed =
-            self.unlogged.iter().filter(|table| config.includes(table) && config.lists(table));
+        let listed = self
+            .unlogged
+            .iter()
+            .filter(|table| config.includes(table) && config.lists(&table.owned_names()));
         listed.map(|table| Problem::new(TABLES_SETTING, unlogged_message(table))).collect()
     }
 
@@ -147,6 +155,7 @@ impl Survey {
         let unlogged = self.unlogged.iter().filter(|table| config.includes(table));
         findings.warnings.extend(unlogged.map(unlogged_message));
         findings.problems.extend(self.leak.clone());
+        findings.warnings.extend_from_slice(&self.renamed);
         if let Err(error) = config.cdc.check_count(self.facts.len()) {
             findings.problems.push(Problem::new("guardrail.collections.max", error.message));
         }

@@ -17,7 +17,8 @@ use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::Refresh;
 use ottla_connectors_cdc::removals::{self, Scope};
 
-use super::catalog::{self, identifier};
+use super::catalog::{self, identifier, literal};
+use super::commits::Commits;
 use super::config::SourceConfig;
 use super::events::{Source, TableDefinition};
 use super::facts::TableFacts;
@@ -28,6 +29,7 @@ use super::publication::Publication;
 use super::reader::Reader;
 use super::relations::{Relations, StoredTable, TableName, number};
 use super::rows::Table;
+use super::snapshot::LOCKED;
 use crate::connection::Connection;
 use crate::error::{PgError, failed};
 
@@ -163,6 +165,18 @@ impl Reader {
         self.save_tracking(is_new);
     }
 
+    /// Notes a table that the stream has announced under a name that the filters exclude.
+    pub(super) fn track_excluded(&mut self, name: &TableName, id: u32) {
+        self.tracking.lineage.record_excluded(id, name, &self.config);
+        self.save_tracking(false);
+    }
+
+    /// Notes a truncation that the stream has delivered.
+    pub(super) fn track_truncated(&mut self, name: &TableName, id: u32) {
+        let is_new = self.tracking.inventory.as_mut().is_some_and(|all| all.truncate(name, id));
+        self.save_tracking(is_new);
+    }
+
     /// Emits the deletes and queues the snapshots that an observation calls for.
     pub(super) async fn follow(
         &mut self,
@@ -170,7 +184,7 @@ impl Reader {
         observation: Observation,
     ) -> Result<(), ConnectError> {
         let reading = observation.reading(&self.tracking.lineage, &self.config);
-        let (next, differences) = match &self.tracking.inventory {
+        let (mut next, differences) = match &self.tracking.inventory {
             Some(inventory) => inventory.compare(&reading),
             None => (Inventory::new(&reading), Vec::new()),
         };
@@ -180,15 +194,27 @@ impl Reader {
             && !omitted.iter().any(|one| matches!(one, Operation::Delete | Operation::Truncate));
         let mut refreshes = Vec::new();
         let mut dropped = Vec::new();
+        let read_error = || failed("cannot check the changes to a table");
         for difference in &differences {
+            let Some(earlier) = &self.tracking.inventory else { break };
+            let name = &difference.table;
             if difference.change == Some(Change::Dropped) {
-                dropped.extend(deletes.then_some(&difference.table));
+                let id = earlier.id(name).unwrap_or(0);
+                if is_gone(queries, &self.chunks.commits, name, id).await.map_err(read_error())? {
+                    dropped.extend(deletes.then_some(name));
+                } else {
+                    next.postpone(earlier, name);
+                }
                 continue;
             }
-            let partitions = Partitions { relations: &observation.relations, queries };
-            let needed = partitions.refreshes(difference, deletes, self.tracking.horizon).await;
-            let needed = needed.map_err(failed("cannot check the partitions of a table"))?;
-            refreshes.extend(needed.into_iter().map(|refresh| (difference, refresh)));
+            let Some(table) = observation.relations.named(name) else { continue };
+            let storage = Storage { relations: &observation.relations, table, queries };
+            match storage.refreshes(difference, deletes, self.tracking.horizon).await {
+                Ok(needed) => refreshes.extend(needed.into_iter().map(|one| (difference, one))),
+                // The next check repeats the comparison.
+                Err(error) if error.code() == LOCKED => return Ok(()),
+                Err(error) => return Err(read_error()(error)),
+            }
         }
         // Nothing below can be interrupted, so an offset has all of these effects or lacks the new
         // inventory.
@@ -304,14 +330,35 @@ impl Reader {
     }
 }
 
-/// Queries the rows of changed partitions.
-struct Partitions<'a> {
+/// Returns true if no table has this name or ID. The stream may have delivered the rows of a table
+/// that was created after an observation had read the catalogs.
+async fn is_gone(
+    queries: &mut Connection,
+    commits: &Commits,
+    (schema, name): &TableName,
+    id: u32,
+) -> Result<bool, PgError> {
+    let sql = format!(
+        "SELECT txid_current_snapshot() WHERE NOT EXISTS (\
+           SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+           WHERE relkind IN ('r', 'p') AND (c.oid = {id} OR (nspname = {} AND relname = {})))",
+        literal(schema),
+        literal(name)
+    );
+    let snapshot = catalog::value(queries, &sql).await?;
+    Ok(!snapshot.is_empty() && commits.are_visible(&snapshot))
+}
+
+/// Queries the rows of a table whose files or partitions have changed. It reads partitions through the
+/// table, because the user may have no privileges on them.
+struct Storage<'a> {
     relations: &'a Relations,
+    table: &'a StoredTable,
     queries: &'a mut Connection,
 }
 
-impl Partitions<'_> {
-    /// Returns the snapshots that a table needs, each with its condition.
+impl Storage<'_> {
+    /// Returns the snapshots that the table needs, each with its condition.
     async fn refreshes(
         mut self,
         difference: &Difference,
@@ -321,20 +368,25 @@ impl Partitions<'_> {
         let relations = self.relations;
         let mut replaces = matches!(difference.change, Some(Change::Added | Change::Replaced));
         for part in difference.refiled.iter().filter_map(|id| relations.get(*id)) {
-            replaces = replaces || (deletes && !self.has_kept_rows(part, horizon).await?);
+            if replaces || !deletes {
+                break;
+            }
+            replaces = if self.table.is_partitioned {
+                !self.has_kept_rows(part, horizon).await?
+            } else {
+                self.was_unlogged().await?
+            };
         }
         if replaces || difference.change.is_some() {
-            return Ok(vec![(
-                if replaces && deletes { Refresh::Replace } else { Refresh::Add },
-                None,
-            )]);
+            let refresh = if replaces && deletes { Refresh::Replace } else { Refresh::Add };
+            return Ok(vec![(refresh, None)]);
         }
         let mut refreshes = Vec::new();
         for part in difference.attached.iter().filter_map(|id| relations.get(*id)) {
-            let any_row = format!("SELECT EXISTS (SELECT FROM {})", to_sql(part));
+            let bounds = self.bounds(part).await?;
+            let any_row =
+                format!("SELECT EXISTS (SELECT {})", self.rows_of(part, bounds.as_deref()));
             if self.value(&any_row).await?.is_none_or(|has_rows| has_rows == "t") {
-                let bounds = format!("SELECT pg_get_partition_constraintdef({})", part.id);
-                let bounds = self.value(&bounds).await?.filter(|bounds| !bounds.is_empty());
                 refreshes.push((Refresh::Add, bounds));
             }
         }
@@ -345,26 +397,52 @@ impl Partitions<'_> {
     /// the horizon has survived, or it has never had one.
     async fn has_kept_rows(&mut self, part: &StoredTable, horizon: u32) -> Result<bool, PgError> {
         let StoredTable { id, .. } = part;
+        let bounds = self.bounds(part).await?;
         // A truncation resets `reltuples` to -1. The statistics of a standby are always zero.
         let sql = format!(
             "SELECT coalesce(bool_or(age(writer) > age('{horizon}'::xid)), \
                pg_stat_get_tuples_inserted({id}) = 0 AND NOT pg_is_in_recovery() \
                AND (SELECT reltuples = 0 FROM pg_class WHERE oid = {id})) \
-             FROM (SELECT xmin AS writer FROM {} LIMIT {SAMPLE_ROWS}) sample",
-            to_sql(part)
+             FROM (SELECT xmin AS writer {} LIMIT {SAMPLE_ROWS}) sample",
+            self.rows_of(part, bounds.as_deref())
         );
         Ok(self.value(&sql).await?.is_some_and(|has_kept| has_kept == "t"))
     }
 
-    /// Returns `None` if the partition is locked, unreadable or gone.
+    /// Returns true if the transaction that gave the table its file has also written its rows, but
+    /// altered no column. `SET LOGGED` does that, whereas `VACUUM FULL` keeps the rows' writers.
+    async fn was_unlogged(&mut self) -> Result<bool, PgError> {
+        let sql = format!(
+            "SELECT EXISTS (SELECT FROM (SELECT xmin AS writer {} LIMIT {SAMPLE_ROWS}) sample WHERE writer = c.xmin) \
+               AND NOT EXISTS (SELECT FROM pg_attribute a WHERE attrelid = c.oid AND a.xmin = c.xmin) \
+             FROM pg_class c WHERE c.oid = {}",
+            self.rows_of(self.table, None),
+            self.table.id
+        );
+        Ok(self.value(&sql).await?.is_some_and(|was_unlogged| was_unlogged == "t"))
+    }
+
+    /// Returns the condition that a partition's rows meet, unless it takes all rows.
+    async fn bounds(&mut self, part: &StoredTable) -> Result<Option<String>, PgError> {
+        let sql = format!("SELECT pg_get_partition_constraintdef({})", part.id);
+        Ok(self.value(&sql).await?.filter(|bounds| !bounds.is_empty()))
+    }
+
+    /// Returns the clauses that select a partition's rows. The bounds spare the other partitions.
+    fn rows_of(&self, part: &StoredTable, bounds: Option<&str>) -> String {
+        let (schema, name) = &self.table.name;
+        let table = format!("{}.{}", identifier(schema), identifier(name));
+        format!("FROM {table} WHERE tableoid = {} AND {}", part.id, bounds.unwrap_or("true"))
+    }
+
+    /// Returns `None` if the table is unreadable or gone.
     async fn value(&mut self, sql: &str) -> Result<Option<String>, PgError> {
         self.queries.query("BEGIN READ ONLY; SET LOCAL lock_timeout = '400 ms'").await?;
         let value = catalog::value(self.queries, sql).await;
         self.queries.query("ROLLBACK").await?;
-        Ok(value.ok())
+        match value {
+            Err(error) if error.code() == LOCKED => Err(error),
+            value => Ok(value.ok()),
+        }
     }
-}
-
-fn to_sql(table: &StoredTable) -> String {
-    format!("{}.{}", identifier(&table.name.0), identifier(&table.name.1))
 }

@@ -1,6 +1,7 @@
 //! The source task loop: polls, transforms, converts and sends records, and commits their offsets.
 
 mod delete_events;
+mod key_shape;
 mod live_rows;
 mod ownership;
 mod removals;

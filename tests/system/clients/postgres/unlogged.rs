@@ -9,7 +9,7 @@ use ottla_connect::api::json::Json;
 use tempfile::TempDir;
 
 use super::exactly_once::STREAMING_READERS;
-use super::{Database, json};
+use super::{Database, PASSWORD, json};
 use crate::clients::connect::{Worker, committed, wait};
 use crate::clients::node::Node;
 use crate::clients::stores::{Platform, until};
@@ -97,7 +97,14 @@ fn topics_follow_truncations_migrations_and_partitions() {
         CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10); INSERT INTO p VALUES (1), (2);
         CREATE TABLE p9 PARTITION OF p FOR VALUES FROM (90) TO (100)",
     );
-    let tables = "table.include.list=public.t,public.p,public.checks,public.fresh";
+    // The user has no privileges on the partitions.
+    pipeline.sql(&format!(
+        "CREATE ROLE cdc LOGIN REPLICATION PASSWORD '{PASSWORD}'; GRANT SELECT ON checks, t, late, p TO cdc;
+        ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO cdc;
+        CREATE PUBLICATION dbz_publication FOR ALL TABLES WITH (publish_via_partition_root)"
+    ));
+    let tables =
+        "database.user=cdc\ntable.include.list=public.t,public.p,public.checks,public.fresh";
     pipeline.configure("source", tables);
     pipeline.expect_copy("t");
 
@@ -129,6 +136,7 @@ fn topics_follow_truncations_migrations_and_partitions() {
         ("t", "ALTER TABLE t ALTER n TYPE int USING n * 100"),
         ("t", "ALTER TABLE t ADD added int NOT NULL DEFAULT 7; ALTER TABLE t ALTER added DROP DEFAULT"),
         ("t", "ALTER TABLE t RENAME n TO renamed"),
+        ("t", "ALTER TABLE t SET UNLOGGED; INSERT INTO t VALUES (10, 10, NULL, 1); ALTER TABLE t SET LOGGED"),
         (
             "t",
             "CREATE TABLE shadow (LIKE t INCLUDING ALL); INSERT INTO shadow SELECT * FROM t WHERE id > 6;
@@ -141,6 +149,11 @@ fn topics_follow_truncations_migrations_and_partitions() {
         ),
         ("p", "TRUNCATE p1; INSERT INTO p VALUES (5)"),
         ("p", "ALTER TABLE p DETACH PARTITION p2"),
+        (
+            "p",
+            "ALTER TABLE p DETACH PARTITION p3; DELETE FROM p3 WHERE id = 21;
+            ALTER TABLE p ATTACH PARTITION p3 FOR VALUES FROM (20) TO (30)",
+        ),
     ] {
         pipeline.sql(change);
         pipeline.expect_copy(table);
@@ -168,11 +181,11 @@ fn deletes_spare_other_tables_in_a_shared_topic() {
         ("schemas", "transforms=row,route\nkey.converter.schemas.enable=true"),
         (
             "headers",
-            "transforms=row,route\ntransforms.row.add.headers=table\nkey.converter=StringConverter",
+            "transforms=row,route\ntransforms.row.add.headers=name,table\nkey.converter=StringConverter",
         ),
         ("keys", "transforms=logical,row"),
-        ("alone", "transforms=row,route\ntable.include.list=public.a"),
-        ("unknown", "transforms=row,route"),
+        // Nothing shows that no other cluster routes its rows to this topic.
+        ("unknown", "transforms=row,route\ntable.include.list=public.a"),
     ];
     let pipeline = Pipeline::start(
         database,
@@ -188,19 +201,19 @@ fn deletes_spare_other_tables_in_a_shared_topic() {
             transforms.logical.type=io.debezium.transforms.ByLogicalTableRouter
             transforms.logical.topic.regex=.*\ntransforms.logical.topic.replacement={name}"
         );
-        pipeline.configure(name, &format!("{transforms}\n{settings}"));
+        pipeline.configure(name, &format!("topic.prefix={name}\n{transforms}\n{settings}"));
     }
     until(|| pipeline.sql(STREAMING_READERS), |readers| readers == cases.len().to_string());
     pipeline.sql("TRUNCATE a; INSERT INTO a VALUES (5); DROP TABLE c");
     for name in ["events", "schemas", "headers", "keys"] {
         pipeline.expect_rows(name, "TABLE a UNION TABLE b");
     }
-    pipeline.expect_rows("alone", "TABLE a");
+
     until(
         || pipeline.get("unknown", "status"),
-        |status| status.contains("which table they belong to"),
+        |status| status.contains("may belong to another table"),
     );
-    pipeline.expect_rows("unknown", "SELECT generate_series(1, 5) AS id");
+    pipeline.expect_rows("unknown", "SELECT unnest(ARRAY[1, 2, 5]) AS id");
 }
 
 #[test]
@@ -238,6 +251,81 @@ fn filters_and_masks_follow_partitions_and_renames() {
     }
     let status = pipeline.get("source", "status");
     assert!(!status.contains("warnings"), "{status}");
+}
+
+#[test]
+fn excluded_tables_and_columns_stay_hidden_in_renamed_and_rebuilt_tables() {
+    let Some(database) = Database::start() else { return };
+    let pipeline = Pipeline::start(
+        database,
+        &["srv.public.u", "srv.public.u_new", "srv.public.checks"],
+        "CREATE TABLE checks (id int PRIMARY KEY, n int); INSERT INTO checks VALUES (1, 0);
+        CREATE TABLE vault (id int PRIMARY KEY); INSERT INTO vault VALUES (1);
+        CREATE TABLE u (id int PRIMARY KEY, ssn text); INSERT INTO u VALUES (1, 'secret')",
+    );
+    pipeline.configure(
+        "source",
+        "table.exclude.list=public.vault,public.audit\ncolumn.exclude.list=public.u.ssn",
+    );
+    pipeline.expect_copy("checks");
+    for change in [
+        "ALTER TABLE vault RENAME TO old; INSERT INTO old VALUES (2); ALTER TABLE u RENAME ssn TO tax;
+        CREATE TABLE audit (id int PRIMARY KEY) PARTITION BY HASH (id);
+        CREATE TABLE part PARTITION OF audit FOR VALUES WITH (MODULUS 1, REMAINDER 0); INSERT INTO audit VALUES (1);
+        CREATE TABLE u_new (LIKE u INCLUDING ALL); INSERT INTO u_new TABLE u",
+        "ALTER TABLE audit DETACH PARTITION part; INSERT INTO part VALUES (2); DROP TABLE u, u_new",
+        "CREATE TABLE u (id int PRIMARY KEY, tax text); INSERT INTO u VALUES (2, 'secret')",
+    ] {
+        pipeline.sql(change);
+        pipeline.wait_for_check();
+    }
+    assert_eq!(count(&pipeline.expect_rows("srv.public.u", "SELECT id FROM u"), "secret"), 0);
+    assert_eq!(count(&pipeline.expect_rows("srv.public.u_new", "SELECT WHERE false"), "secret"), 0);
+    let topics = pipeline.get("source", "topics");
+    assert!(!topics.contains("old") && !topics.contains("part"), "{topics}");
+}
+
+#[test]
+fn old_keys_are_deleted_first_and_live_rows_never() {
+    let Some(database) = Database::start() else { return };
+    let pipeline = Pipeline::start(
+        database,
+        &["srv.public.t", "srv.public.checks"],
+        "CREATE TABLE checks (id int PRIMARY KEY, n int); INSERT INTO checks VALUES (1, 0);
+        CREATE TABLE t (id int, day date PRIMARY KEY); INSERT INTO t VALUES (1, '2026-01-01')",
+    );
+    // Another shard has written this row, which the first snapshot must keep.
+    let key = r#"{"schema":{"type":"struct","fields":[{"type":"int32","field":"id"}]},"payload":{"id":9}}"#;
+    pipeline.platform.write("srv.public.checks", [(key, r#"{"id":9}"#)]);
+    pipeline.configure("source", "status.update.interval.ms=20\nkey.converter.schemas.enable=true");
+    let rows = |count: usize| pipeline.platform.read("srv.public.t", |all| all.len() >= count);
+    rows(1);
+    pipeline.sql("ALTER TABLE t ALTER day TYPE timestamp");
+    rows(4);
+    pipeline.sql("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, day)");
+    let is_row = |record: &ConsumerRecord| {
+        record.value_str().is_some_and(|text| text.contains(r#""op":"r""#))
+    };
+    let are_rows: Vec<bool> = rows(7).iter().map(is_row).collect();
+    assert_eq!(are_rows, [true, false, false, true, false, false, true]);
+
+    // Some of these tables appear while the connector reads the catalogs.
+    pipeline.sql(
+        "DO $$ BEGIN FOR i IN 1..25 LOOP
+            EXECUTE format('CREATE TABLE new%s (id int PRIMARY KEY); INSERT INTO new%s VALUES (1)', i, i);
+            COMMIT; PERFORM pg_sleep(0.01);
+        END LOOP; END $$",
+    );
+    pipeline.sql("ALTER TABLE checks ALTER n TYPE int USING 7");
+    let records = pipeline.platform.read("srv.public.checks", |all| count(all, r#""n":7"#) > 0);
+    assert!(replay(&records).contains(&r#"{"id":9}"#.to_owned()));
+    assert_eq!(count(&records, r#""op":"d""#), 0);
+    pipeline.sql("INSERT INTO checks VALUES (2, 8)");
+    pipeline.platform.read("srv.public.checks", |all| count(all, r#""n":8"#) > 0);
+    for number in 1..=25 {
+        let records = pipeline.expect_copy(&format!("new{number}"));
+        assert_eq!(count(&records, r#""op":"d""#), 0);
+    }
 }
 
 #[test]

@@ -31,6 +31,15 @@ pub struct Samples {
     pub others: Vec<ConnectRecord>,
 }
 
+/// The other connectors that are known to write to the topic.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Writers {
+    None,
+    Other,
+    /// A connector with the same `topic.prefix`, whose records may look like this one's.
+    Twin,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     Key,
@@ -57,12 +66,14 @@ pub struct Ownership {
     names: [Option<String>; 2],
     is_shared: bool,
     is_routed: bool,
+    has_twin: bool,
 }
 
 impl Ownership {
-    /// `event` is the table's delete event before the transforms. `has_other_writer` is true if
-    /// another connector also writes to the topic.
-    pub fn new(event: &ConnectRecord, samples: &Samples, has_other_writer: bool) -> Ownership {
+    /// `event` is the table's delete event before the transforms.
+    pub fn new(event: &ConnectRecord, samples: &Samples, writers: Writers) -> Ownership {
+        let is_routed = samples.deletes.iter().any(|delete| delete.topic != event.topic);
+        let has_other_writer = writers != Writers::None;
         let source = member(&event.value.value, "source");
         let identity = IDENTITY.map(|name| member(source?, name)?.as_str());
         let [server, _, _, table] = identity;
@@ -82,7 +93,7 @@ impl Ownership {
         };
         let differs = |other| labels.iter().any(|label| label.is_in(other) == Some(false));
         let are_labels_unique = has_label(table)
-            && (!has_other_writer || has_label(server))
+            && (has_label(server) || !(has_other_writer || is_routed))
             && samples.others.iter().all(differs);
         let mut deletion: Vec<Label> = samples.deletes.iter().flat_map(Label::all).collect();
         deletion.retain(|label| {
@@ -102,7 +113,8 @@ impl Ownership {
             deletion,
             names: row.map(|row| [&row.key, &row.value].map(own_name)).unwrap_or_default(),
             is_shared: has_other_writer || !samples.others.is_empty(),
-            is_routed: samples.deletes.iter().any(|delete| delete.topic != event.topic),
+            is_routed,
+            has_twin: writers == Writers::Twin,
         }
     }
 
@@ -115,14 +127,17 @@ impl Ownership {
         {
             return Verdict::NoRow;
         }
+        if self.has_twin {
+            return Verdict::Unknown;
+        }
         if self.are_labels_unique && self.labels.iter().all(|label| is_in(label).is_some()) {
             return Verdict::Row;
         }
         match self.has_own_schema(record) {
             Some(true) => Verdict::Row,
             Some(false) if self.is_shared => Verdict::NoRow,
-            Some(false) if self.is_routed => Verdict::Unknown,
-            None if self.is_shared => Verdict::Unknown,
+            // Writers outside this Connect cluster may also route their records here.
+            _ if self.is_shared || self.is_routed => Verdict::Unknown,
             _ => Verdict::Row,
         }
     }

@@ -5,7 +5,8 @@
 //! therefore repeats the request, and the topic then shows which rows are left. With exactly-once
 //! support, a removal spans several transactions, so that its size cannot make one time out.
 //!
-//! A delete has the key bytes that the topic has, so that compaction removes the row.
+//! A delete has the key bytes that the topic has, so that compaction removes the row. A mark already
+//! deletes the rows whose keys have an outdated [shape](KeyShape).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,18 +17,21 @@ use ottla_client::producer::Delivery;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{
     Bytes, ClientConfig, ConsumerRecord, Error, ErrorCode, ProducerRecord, RecordHeader,
+    TimestampType,
 };
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::SchemaAndValue;
+use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::removal::{Removal, Scope};
 use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
 
-use super::delete_events::{Filler, KeyValues, Template, tombstone};
+use super::delete_events::{Filler, KeyValues, Template, member, tombstone};
+use super::key_shape::KeyShape;
 use super::live_rows::{LiveRows, StoredKey, key_hash};
-use super::ownership::{Ownership, Samples, Verdict};
+use super::ownership::{Ownership, Samples, Verdict, Writers};
 use super::topic_reader::{Offsets, TopicReader};
 use super::{Commits, SourceRunner, handle_send_error};
 use crate::runtime::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
@@ -69,6 +73,9 @@ struct Plan {
     /// The template for the last stored row, if the source does not know the table's columns.
     adopted: Option<Arc<Template>>,
     is_schema_rejected: bool,
+    /// A current key after the transforms, and its shape as a consumer sees it.
+    sample_key: SchemaAndValue,
+    shape: Option<KeyShape>,
     /// Reasons why some rows get no delete.
     gaps: Vec<&'static str>,
 }
@@ -108,8 +115,9 @@ const DENIED: &str = "the connector may not read the topic; hint: allow its prod
     to READ the topic, and delete these rows from the copies yourself";
 const KEYLESS: &str = "records without a key cannot be deleted; hint: set message.key.columns";
 const UNREADABLE: &str = "the connector's converters cannot read some of the records";
-const SHARED: &str = "some records do not show which table they belong to; hint: keep the table's \
-    name in the records, as ByLogicalTableRouter and ExtractNewRecordState's add.fields do";
+const SHARED: &str = "some records may belong to another table or connector; hint: give each \
+    connector its own topic.prefix, and keep that and the table's name in the records, as \
+    ExtractNewRecordState's add.headers=name,table does";
 const REJECTED: &str = "the converter rejects delete events for a dropped table; hint: set \
     tombstones.on.delete=true";
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
@@ -166,7 +174,11 @@ impl SourceRunner {
             }
         }
         resolve(READ);
-        plan.gaps.iter().for_each(|gap| report(&format!("in topic {}, {gap}", plan.topic)));
+        // The removal that follows a mark reports the same gaps.
+        plan.gaps
+            .iter()
+            .filter(|gap| !is_mark || **gap == DENIED)
+            .for_each(|gap| report(&format!("in topic {}, {gap}", plan.topic)));
         Ok(())
     }
 
@@ -180,6 +192,8 @@ impl SourceRunner {
             format: None,
             adopted: None,
             is_schema_rejected: false,
+            sample_key: SchemaAndValue::NULL,
+            shape: None,
             gaps: Vec::new(),
         };
         let request = &plan.request;
@@ -201,6 +215,7 @@ impl SourceRunner {
         }
         let Some(delete) = samples.deletes.first() else { return Ok(None) };
         plan.topic.clone_from(&delete.topic);
+        plan.sample_key = delete.key.clone();
         // A transform may reject a made-up value, such as a date that it cannot parse.
         for fills_optional in [true, false] {
             let [first, second] =
@@ -221,17 +236,49 @@ impl SourceRunner {
             };
             samples.others.extend(routed.filter(|record| record.topic == plan.topic));
         }
-        let writers = self.context.statuses.connectors_of(&plan.topic);
-        let has_other_writer = writers.iter().any(|name| {
-            *name != self.id.connector
-                && !self.context.offsets.cache().for_connector(name).is_empty()
-        });
-        let ownership = Ownership::new(&request.event, &samples, has_other_writer);
-        if request.scope != Scope::Mark && samples.rows.iter().any(|row| row.topic != plan.topic) {
+        let writers = self.writers(&plan.topic, &request.event);
+        let ownership = Ownership::new(&request.event, &samples, writers);
+        if samples.rows.iter().any(|row| row.topic != plan.topic) {
             plan.add_gap(SCATTERED);
         }
         plan.format = Some((template, ownership));
         Ok(Some(plan))
+    }
+
+    /// Looks for other sources among the connectors that use a topic.
+    fn writers(&self, topic: &str, event: &ConnectRecord) -> Writers {
+        let source = member(&event.value.value, "source");
+        let server = source.and_then(|source| member(source, "name")?.as_str());
+        let mut names = self.context.statuses.connectors_of(topic);
+        names.retain(|name| *name != self.id.connector);
+        let offsets =
+            names.iter().flat_map(|name| self.context.offsets.cache().for_connector(name));
+        let kinds =
+            offsets.map(|(partition, _)| match partition.get("server").and_then(Json::as_str) {
+                other @ Some(_) if other == server => Writers::Twin,
+                _ => Writers::Other,
+            });
+        kinds.max().unwrap_or(Writers::None)
+    }
+
+    /// Returns the shape that a key has after it is written to the topic and read again.
+    async fn shape(&mut self, topic: &str, key: SchemaAndValue) -> Option<KeyShape> {
+        let policy = ErrorPolicy::new(&Properties::new());
+        let record = ConnectRecord { key, ..ConnectRecord::new(topic, SchemaAndValue::NULL) };
+        let converted = self.stages.to_bytes(&policy, &record, &mut |_| {}).await.ok()??;
+        let written = ConsumerRecord {
+            topic: topic.into(),
+            partition: 0,
+            offset: 0,
+            timestamp: 0,
+            timestamp_type: TimestampType::CreateTime,
+            leader_epoch: None,
+            key: converted.key,
+            value: None,
+            headers: converted.headers,
+        };
+        let read = self.stages.to_record(&policy, &written, &mut |_| {}).await.ok()??;
+        Some(KeyShape::of(&read.key))
     }
 
     /// Transforms a sample. An error is neither tolerated nor reported.
@@ -249,7 +296,8 @@ impl SourceRunner {
         let mark = self.removals.marks.get(&table).filter(is_current).cloned();
         match (plan.request.scope, mark) {
             (Scope::Mark, _) => {
-                self.removals.marks.insert(table, end);
+                self.removals.marks.insert(table, end.clone());
+                self.delete_rows(plan, &mut reader, &end, &end, task).await?;
             }
             (Scope::All, _) => {
                 self.delete_rows(plan, &mut reader, &end, &end, task).await?;
@@ -286,6 +334,12 @@ impl SourceRunner {
         }
         if start.by_partition.iter().all(|(partition, offset)| *offset >= mark.get(*partition)) {
             return Ok(());
+        }
+        if plan.request.scope != Scope::All {
+            plan.shape = self.shape(&plan.topic, plan.sample_key.clone()).await;
+            if plan.shape.is_none() {
+                plan.add_gap(UNREADABLE);
+            }
         }
         let partitions = end.by_partition.len() as i32;
         let policy = ErrorPolicy::new(&Properties::new());
@@ -432,12 +486,23 @@ impl Plan {
             }
             return;
         };
+        let event = event.filter(|_| self.applies_to(&stored.key));
         let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
         let key_schema = header.and_then(|header| header.value.as_deref());
         let row =
             event.map(|event| Row { event, key_schema: key_schema.map(Bytes::copy_from_slice) });
         let key = StoredKey { bytes, partition: record.partition };
         rows.set(key_hash(&stored.key.value), &key, row);
+    }
+
+    /// Returns true if the request deletes a row with this key.
+    fn applies_to(&mut self, key: &SchemaAndValue) -> bool {
+        let is_current = self.shape.as_ref().map(|shape| shape.matches(&KeyShape::of(key)));
+        match self.request.scope {
+            Scope::All => true,
+            Scope::Mark => is_current == Some(false),
+            Scope::Unrefreshed => is_current == Some(true),
+        }
     }
 
     /// Returns the delete for a record of the topic, or `None` if it is not a row of the table.
