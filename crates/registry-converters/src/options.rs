@@ -89,7 +89,7 @@ pub fn json_schema() -> ConfigDef {
         flag(
             "preserve.additional.properties",
             "true",
-            "Read properties that the schema does not declare as optional fields with JSON text.",
+            "Read properties that the schema does not declare as optional fields with JSON text. Defaults to false for keys.",
         ),
         flag(
             "use.optional.for.nonrequired",

@@ -74,6 +74,7 @@ pub fn config() -> ConfigDef {
 pub struct JsonConverter {
     with_schemas: bool,
     decimals_as_numbers: bool,
+    embeds_undeclared: bool,
     defaults: Defaults,
     /// `schema.content`.
     schema: Option<Arc<Schema>>,
@@ -113,6 +114,7 @@ impl JsonConverter {
         Ok(Self {
             with_schemas: settings.flag("schemas.enable"),
             decimals_as_numbers: settings.string("decimal.format").eq_ignore_ascii_case("NUMERIC"),
+            embeds_undeclared: false,
             defaults,
             schema,
             written: Mutex::default(),
@@ -133,6 +135,7 @@ impl JsonConverter {
         Self {
             with_schemas: false,
             decimals_as_numbers,
+            embeds_undeclared: false,
             defaults: Defaults::UnlessNullable,
             schema: None,
             written,
@@ -145,6 +148,12 @@ impl JsonConverter {
     #[must_use]
     pub fn keeping_nulls(self, keeps: bool) -> Self {
         Self { defaults: if keeps { Defaults::UnlessNullable } else { Defaults::Always }, ..self }
+    }
+
+    /// Writes [undeclared](Schema::is_undeclared) properties as they were, instead of as strings.
+    #[must_use]
+    pub fn embedding_undeclared(self) -> Self {
+        Self { embeds_undeclared: true, ..self }
     }
 
     fn schema_text(&self, schema: &Arc<Schema>) -> Result<String, ConnectError> {
@@ -226,6 +235,9 @@ impl JsonConverter {
             && let Some(json) = self.logical_to_json(schema, value)?
         {
             return Ok(json);
+        }
+        if let (None, Value::Decimal(number)) = (schema, value) {
+            return Ok(Json::Number(number.to_string()));
         }
         let kind = match schema {
             Some(schema) => schema.kind,
@@ -329,6 +341,10 @@ impl JsonConverter {
                 ));
             }
             (Some(logical::TIME | logical::TIMESTAMP), Value::Date(ms)) => (*ms).into(),
+            (_, Value::String(text)) if self.embeds_undeclared && schema.is_undeclared() => {
+                // A transform may have replaced the JSON text.
+                return Ok(Json::parse_exact(text).ok());
+            }
             _ => return Ok(None),
         };
         Ok(Some(json))
@@ -668,7 +684,7 @@ fn schemaless(json: &Json, reading: &Reading) -> Result<Value, ConnectError> {
         Json::Null => Value::Null,
         Json::Boolean(flag) => Value::Boolean(*flag),
         Json::Integer(number) => Value::Int64(*number),
-        Json::Double(_) | Json::Number(_) => Value::Float64(numbers::schemaless(json)?),
+        Json::Double(_) | Json::Number(_) => numbers::schemaless(json)?,
         Json::String(text) => Value::String(text.clone()),
         Json::Array(items) => Value::Array(
             items.iter().map(|item| schemaless(item, reading)).collect::<Result<_, _>>()?,
@@ -794,7 +810,10 @@ mod tests {
             assert_eq!(result.as_deref().ok(), expected, "{kind} {number}");
             assert!(!result.is_err_and(|trace| trace.contains(number)));
         }
-        assert!(read(&[], "null", "12345678901234567891").is_err());
+        let hash = Bytes::from("[12345678901234567891]");
+        let plain = JsonConverter::without_schemas(false);
+        assert_eq!(plain.to_bytes("", &plain.to_value("", Some(&hash)).unwrap()), Ok(Some(hash)));
+        assert!(read(&[], "null", &"1".repeat(40)).is_err());
         assert_eq!(read(&[], "null", "100000000000000000000").as_deref(), Ok("1.0E20"));
     }
 

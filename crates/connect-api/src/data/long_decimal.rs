@@ -25,6 +25,21 @@ pub fn text(bytes: &[u8], scale: i32) -> String {
     decimal::Decimal::new(BigInt::from_signed_bytes_be(bytes), scale).plain()
 }
 
+/// Returns the unscaled integer and the scale of Debezium's `VariableScaleDecimal`, or `None` for
+/// any other value.
+pub fn variable(value: &Value) -> Option<(&[u8], i32)> {
+    let Value::Struct(number) = value else { return None };
+    // The Protobuf converter omits the package by default.
+    let name = number.schema.name.as_deref()?;
+    if name.trim_start_matches("io.debezium.data.") != "VariableScaleDecimal" {
+        return None;
+    }
+    match (number.get("value")?, number.get("scale")?) {
+        (Value::Bytes(bytes), Value::Int32(scale)) => Some((&bytes[..], *scale)),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,5 +11,5 @@ mod value;
 
 pub use decimal::Decimal;
 pub(crate) use schema::OPTIONAL_STRING;
-pub use schema::{Field, SCALE, Schema, SchemaType, TYPES, logical};
+pub use schema::{Field, SCALE, Schema, SchemaType, TYPES, UNDECLARED, logical};
 pub use value::{SchemaAndValue, Struct, Value};

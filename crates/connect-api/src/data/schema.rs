@@ -95,6 +95,9 @@ pub mod logical {
 
 /// The schema parameter that holds a decimal's scale.
 pub const SCALE: &str = "scale";
+/// The schema parameter that marks the JSON text of a property that its record's JSON Schema does
+/// not declare.
+pub const UNDECLARED: &str = "ottla.connect.undeclared";
 
 /// The type and metadata of a value. Records share schemas by reference.
 #[derive(Clone, Debug, PartialEq)]
@@ -195,6 +198,11 @@ impl Schema {
     /// Returns whether the schema has the given name.
     pub fn is(&self, name: &str) -> bool {
         self.name.as_deref() == Some(name)
+    }
+
+    /// Returns whether the schema has the parameter [`UNDECLARED`].
+    pub fn is_undeclared(&self) -> bool {
+        self.parameters.iter().any(|(name, _)| name == UNDECLARED)
     }
 
     /// Returns a decimal's scale, or `None` if the parameter is missing or invalid.

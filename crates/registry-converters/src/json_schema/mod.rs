@@ -19,7 +19,7 @@ use ottla_registry::model::{Kind as ModelKind, Model};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 use crate::converter::Format;
-use crate::options::{ignores_defaults, is_set, keeps_nulls};
+use crate::options::{ignores_defaults, is_key, is_set, keeps_nulls};
 
 /// Prefix of the parameters that map to JSON Schema keywords.
 const NAMESPACE: &str = "io.confluent.connect.json";
@@ -65,7 +65,12 @@ impl Format for JsonSchema {
             writer: write::Writer { decimals_as_numbers, keeps_nulls, plain },
             allows_additional_properties: is_set(properties, "object.additional.properties", true),
             is_optional_unless_required: is_set(properties, "use.optional.for.nonrequired", false),
-            preserves_undeclared: is_set(properties, "preserve.additional.properties", true),
+            // Another field would change the identity of a key.
+            preserves_undeclared: is_set(
+                properties,
+                "preserve.additional.properties",
+                !is_key(properties),
+            ),
             ignores_defaults: ignores_defaults(properties),
         }
     }
@@ -349,6 +354,21 @@ mod tests {
             let mut written = Vec::new();
             format.write(&parsed, &read.unwrap(), &mut written).unwrap();
             assert_eq!(String::from_utf8_lossy(&written), expected);
+        }
+    }
+
+    #[test]
+    fn undeclared_members_are_marked_in_values_and_omitted_from_keys() {
+        let text = r#"{"type":"object","properties":{"id":{"type":"integer"}}}"#;
+        let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).unwrap();
+        for (side, expected) in [("key", &[0][..]), ("value", &[0, 1])] {
+            let properties = Properties::from([("converter.type".to_owned(), side.to_owned())]);
+            let format = JsonSchema::new(&properties);
+            let schema = format.to_connect_schema(&parsed, &[], None).unwrap();
+            let read = format.read_with_schema(&parsed, &[], schema.as_ref(), br#"{"id":1,"x":2}"#);
+            let schema = read.unwrap().schema.unwrap();
+            let markers = schema.fields.iter().map(|field| field.schema.parameters.len());
+            assert_eq!(markers.collect::<Vec<_>>(), expected, "{side}");
         }
     }
 

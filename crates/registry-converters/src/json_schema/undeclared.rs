@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use indexmap::IndexSet;
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::{Field, Schema};
+use ottla_connect_api::data::{Field, Schema, UNDECLARED};
 
 use super::to_connect::json_text;
 
@@ -54,7 +54,7 @@ impl Undeclared {
             *inner = self.extended(inner, done);
         }
         let names = self.0.get(&address).into_iter().flatten();
-        schema.fields.extend(names.map(|name| Field::new(name, json_text())));
+        schema.fields.extend(names.map(|name| Field::new(name, property())));
         let schema = if schema.fields.len() == original.fields.len() && is_shared(&schema, original)
         {
             Arc::clone(original)
@@ -65,6 +65,11 @@ impl Undeclared {
         done.insert(address, Arc::clone(&schema));
         schema
     }
+}
+
+/// Returns the schema of an undeclared property.
+fn property() -> Schema {
+    Schema { parameters: vec![(UNDECLARED.to_owned(), "true".to_owned())], ..json_text() }
 }
 
 /// Returns true if both schemas have the same nested schemas.

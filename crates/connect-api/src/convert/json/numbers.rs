@@ -4,7 +4,7 @@
 
 use ottla_java::decimal::Decimal;
 
-use crate::data::SchemaType;
+use crate::data::{SchemaType, Value};
 use crate::error::ConnectError;
 use crate::json::Json;
 
@@ -52,12 +52,14 @@ pub fn float(json: &Json) -> Result<Option<f32>, ConnectError> {
     }
 }
 
-/// Reads a number without a schema that is not a 64-bit integer. A larger integer is accepted only
-/// if a double has the same digits, because different IDs would otherwise become equal.
-pub fn schemaless(json: &Json) -> Result<f64, ConnectError> {
+/// Reads a number without a schema that is not a 64-bit integer. A larger integer becomes a decimal
+/// unless a double has the same digits, because different IDs would otherwise become equal.
+pub fn schemaless(json: &Json) -> Result<Value, ConnectError> {
     let keeps_digits = |number: &f64| match json {
         Json::Number(digits) => digits.contains(['.', 'e', 'E']) || number.to_string() == *digits,
         _ => true,
     };
-    double(json)?.filter(keeps_digits).ok_or_else(|| unfit(json, SchemaType::Int64))
+    let exact = || json.to_string().parse().ok().map(Value::Decimal);
+    let number = double(json)?.filter(keeps_digits).map(Value::Float64).or_else(exact);
+    number.ok_or_else(|| unfit(json, SchemaType::Int64))
 }

@@ -30,7 +30,11 @@ impl JsonConverter {
                 }
                 out.push('}');
             }
-            (Some((SchemaType::String, _)), Value::String(text)) => write_text(out, text),
+            (Some((SchemaType::String, schema)), Value::String(text))
+                if !(self.embeds_undeclared && schema.is_undeclared()) =>
+            {
+                write_text(out, text);
+            }
             (Some((SchemaType::Int32, _)), Value::Int32(number)) => display(out, number),
             (Some((SchemaType::Int64, _)), Value::Int64(number)) => display(out, number),
             _ => display(out, self.to_json(schema, value)?),
@@ -59,6 +63,20 @@ mod tests {
 
     use super::*;
     use crate::convert::Converter as _;
+
+    #[test]
+    fn undeclared_properties_are_embedded_on_request() {
+        let parameters = vec![(crate::data::UNDECLARED.to_owned(), "true".to_owned())];
+        let schema = Schema { parameters, ..Schema::optional(SchemaType::String) };
+        let written = |converter: JsonConverter| {
+            let mut text = String::new();
+            let value = Value::String("[1.50]".to_owned());
+            converter.write(&mut text, Some(&schema), &value).expect("the write succeeds");
+            text
+        };
+        assert_eq!(written(JsonConverter::without_schemas(false)), r#""[1.50]""#);
+        assert_eq!(written(JsonConverter::without_schemas(false).embedding_undeclared()), "[1.50]");
+    }
 
     #[test]
     fn streamed_json_matches_the_tree() {
