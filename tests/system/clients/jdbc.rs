@@ -71,6 +71,7 @@ impl TestDatabase<'_> {
         let topics = [&late_rows::TOPICS[..], &copies::TOPICS, &losses::TOPICS, &debezium::TOPICS];
         let mut platform = Platform::start(&topics.concat());
         self.check_late_rows(&mut platform);
+        self.check_late_changes_within_a_second(&platform);
         self.check_copies(&platform);
         self.check_losses(&platform);
         self.check_debezium_sink(&platform);

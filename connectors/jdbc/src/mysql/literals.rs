@@ -84,7 +84,10 @@ fn plain(value: &Value, schema: &Schema, kind: &str) -> Result<Option<Plain>, Co
         }
         Value::Bytes(bytes) => Plain::Bytes(bytes.to_vec()),
         Value::Array(items) => Plain::Text(array(items, schema)?),
-        Value::Struct(parts) => structure(parts, schema).ok_or_else(unsupported)?,
+        Value::Struct(parts) => match long_decimal::variable(value) {
+            Some((bytes, scale)) => Plain::Number(long_decimal::text(bytes, scale)),
+            None => structure(parts, schema).ok_or_else(unsupported)?,
+        },
         Value::Map(entries) => Plain::Text(object(entries).ok_or_else(unsupported)?),
         Value::Date(_) => return Err(unsupported()),
     }))
@@ -182,16 +185,11 @@ fn object(entries: &[(Value, Value)]) -> Option<String> {
     Some(Json::Object(entries.iter().map(member).collect::<Option<_>>()?).to_string())
 }
 
-/// Converts a variable-scale decimal or a geometry.
+/// Converts a geometry.
 fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
     let name = schema.name.as_deref()?.strip_prefix("io.debezium.data.")?;
-    match (parts.get("value"), parts.get("scale"), parts.get("wkb")) {
-        (Some(Value::Bytes(bytes)), Some(Value::Int32(scale)), _)
-            if name == "VariableScaleDecimal" =>
-        {
-            Some(Plain::Number(long_decimal::text(bytes, *scale)))
-        }
-        (_, _, Some(Value::Bytes(binary))) if name.starts_with("geometry.") => {
+    match parts.get("wkb") {
+        Some(Value::Bytes(binary)) if name.starts_with("geometry.") => {
             let srid = if let Some(Value::Int32(srid)) = parts.get("srid") { *srid } else { 0 };
             geometry(srid, binary).map(Plain::Bytes)
         }

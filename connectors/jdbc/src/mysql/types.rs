@@ -14,7 +14,7 @@ const KEYS_LENGTH: usize = 720;
 const BITS_MAX: u32 = 64;
 
 /// Column types for Kafka Connect's and Debezium's logical types.
-const NAMED: [(&str, &str); 18] = [
+const NAMED: [(&str, &str); 19] = [
     (logical::DATE, "DATE"),
     (logical::TIME, "TIME(3)"),
     (logical::TIMESTAMP, "DATETIME(3)"),
@@ -30,6 +30,8 @@ const NAMED: [(&str, &str); 18] = [
     // The TIMESTAMP range ends in 2038.
     ("io.debezium.time.ZonedTimestamp", "DATETIME(6)"),
     ("io.debezium.data.VariableScaleDecimal", "DECIMAL(65,30)"),
+    // The Protobuf converter omits the package by default.
+    ("VariableScaleDecimal", "DECIMAL(65,30)"),
     ("io.debezium.data.Json", "JSON"),
     ("io.debezium.data.geometry.Point", "POINT"),
     ("io.debezium.data.geometry.Geometry", "GEOMETRY"),

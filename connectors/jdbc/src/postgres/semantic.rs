@@ -6,7 +6,9 @@ use ottla_connectors_common::time;
 use ottla_connectors_postgres::source::{geometry, vectors};
 
 /// Column types for Debezium's semantic types.
-const TYPES: [(&str, &str); 18] = [
+const TYPES: [(&str, &str); 19] = [
+    // The Protobuf converter omits the package by default.
+    ("VariableScaleDecimal", "DECIMAL"),
     ("io.debezium.data.VariableScaleDecimal", "DECIMAL"),
     ("io.debezium.time.Date", "DATE"),
     ("io.debezium.time.Time", "TIME"),
@@ -49,20 +51,15 @@ pub fn type_of(schema: &Schema) -> Option<&'static str> {
 /// Formats a value for a column of this type. Returns `None` if the value has no Debezium semantic
 /// type or needs no conversion.
 pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
+    if let Some((bytes, scale)) = long_decimal::variable(value) {
+        return Some(long_decimal::text(bytes, scale));
+    }
     let name = schema.name.as_deref()?.strip_prefix("io.debezium.")?;
     let number = match value {
         Value::Int32(number) => i64::from(*number),
         Value::Int64(number) => *number,
         Value::String(digits) if ["time.MicroTimestamp", "time.NanoTimestamp"].contains(&name) => {
             digits.trim().parse().ok()?
-        }
-        Value::Struct(number) if name == "data.VariableScaleDecimal" => {
-            let (Some(Value::Int32(scale)), Some(Value::Bytes(bytes))) =
-                (number.get("scale"), number.get("value"))
-            else {
-                return None;
-            };
-            return Some(long_decimal::text(bytes, *scale));
         }
         Value::Struct(shape) if name.starts_with("data.geometry.") => {
             return geometry::text(shape, column);
@@ -150,14 +147,16 @@ mod tests {
 
     #[test]
     fn numbers_of_any_scale_are_plain() {
-        let fields = vec![
+        let fields = [
             Field::new("scale", Schema::new(SchemaType::Int32)),
             Field::new("value", Schema::new(SchemaType::Bytes)),
         ];
-        let schema = Schema::structure(fields).named("io.debezium.data.VariableScaleDecimal");
-        let values = vec![Value::Int32(2), Value::Bytes(vec![4, 210].into())];
-        let value = Value::Struct(Struct { schema: schema.clone().into(), values });
-        assert_eq!(text(&value, &schema, "numeric").as_deref(), Some("12.34"));
-        assert_eq!(type_of(&schema), Some("DECIMAL"));
+        for name in ["io.debezium.data.VariableScaleDecimal", "VariableScaleDecimal"] {
+            let schema = Schema::structure(fields.to_vec()).named(name);
+            let values = vec![Value::Int32(2), Value::Bytes(vec![4, 210].into())];
+            let value = Value::Struct(Struct { schema: schema.clone().into(), values });
+            assert_eq!(text(&value, &schema, "numeric").as_deref(), Some("12.34"));
+            assert_eq!(type_of(&schema), Some("DECIMAL"));
+        }
     }
 }

@@ -27,6 +27,7 @@ pub enum Operation {
 }
 
 /// A record that is ready to be written.
+#[derive(Clone)]
 pub struct Change<'a> {
     /// The record's index in its batch.
     pub index: usize,

@@ -23,6 +23,8 @@ use crate::TableName;
 
 /// Time after which a collision is real. It allows for a rebalance after another task has crashed.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// Time without new records after which a collision is real, if no delete can end it.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of records that wait.
 const RECORDS_MAX: usize = 1000;
 
@@ -41,11 +43,68 @@ pub struct Collision {
     since: Instant,
 }
 
+/// The table, key and record of collisions, in order. A later record of the same key may lack large
+/// values that only these records have.
+#[derive(Default)]
+pub struct Unwritten<'a>(Vec<(&'a TableName, Vec<Value>, &'a ConnectRecord)>);
+
+impl<'a> Unwritten<'a> {
+    pub fn add(&mut self, config: &SinkConfig, change: &'a Change<'_>) {
+        let Change { table, record, .. } = change;
+        self.0.push((table, fields::key_values(config, &table.name, record), record.as_ref()));
+    }
+
+    /// Forgets the records that a change replaces.
+    pub fn remove(&mut self, config: &SinkConfig, change: &Change<'_>) {
+        if !self.0.is_empty() {
+            let key = fields::key_values(config, &change.table.name, &change.record);
+            self.0.retain(|(table, own, _)| !replaces(change, &key, table, own));
+        }
+    }
+
+    /// Replaces a change's placeholders with the latest values of its key.
+    pub fn complete(&self, config: &SinkConfig, change: &mut Change<'_>) {
+        if self.0.is_empty() || change.operation != Operation::Write {
+            return;
+        }
+        let key = fields::key_values(config, &change.table.name, &change.record);
+        for (table, own, record) in self.0.iter().rev() {
+            if replaces(change, &key, table, own)
+                && let Value::Struct(earlier) = &record.value.value
+                && let Value::Struct(row) = &mut change.record.to_mut().value.value
+            {
+                for (field, value) in row.schema.fields.iter().zip(&mut row.values) {
+                    if config.placeholders.is_placeholder(&field.schema, value)
+                        && let Some(known) = earlier.get(&field.name)
+                    {
+                        value.clone_from(known);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns true if a change with the key `changed` replaces the row of a table with this key.
+fn replaces(change: &Change<'_>, changed: &[Value], table: &TableName, key: &[Value]) -> bool {
+    change.table == *table && (change.operation == Operation::Truncate || changed == key)
+}
+
 /// The records that wait, in the order of their arrival.
 #[derive(Default)]
 pub struct Collisions(pub Vec<Collision>);
 
 impl Collisions {
+    /// Gives a batch the large values of the records that it replaces.
+    pub fn complete(&self, config: &SinkConfig, changes: &mut [Change<'_>]) {
+        let waiting = self.0.iter().map(|old| (&old.table, old.key.clone(), &old.record));
+        let mut unwritten = Unwritten(waiting.collect());
+        for change in changes {
+            unwritten.complete(config, change);
+            unwritten.remove(config, change);
+        }
+    }
+
     /// Takes the collisions out of a batch's rejected records, and drops the records that the rest
     /// of the batch has replaced.
     pub fn update(&mut self, config: &SinkConfig, changes: &[Change<'_>], rejected: &mut Rejected) {
@@ -66,10 +125,7 @@ impl Collisions {
                     since: Instant::now(),
                 }),
                 Some(_) => {}
-                None => self.0.retain(|waiting| {
-                    waiting.table != *table
-                        || (change.operation != Operation::Truncate && waiting.key != key)
-                }),
+                None => self.0.retain(|old| !replaces(change, &key, &old.table, &old.key)),
             }
         }
     }
@@ -96,12 +152,15 @@ impl Collisions {
         }
     }
 
-    /// Returns the oldest record's error with its position, and whether it is final.
-    pub fn oldest(&self) -> Option<(ConnectError, bool)> {
+    /// Returns the oldest record's error with its position, and whether it is final. `idle` is the
+    /// time since the last batch.
+    pub fn oldest(&self, config: &SinkConfig, idle: Duration) -> Option<(ConnectError, bool)> {
         let Collision { error, position, since, .. } = self.0.first()?;
         let RecordPosition { topic, partition, offset } = position;
         let message = format!("offset {offset} of {topic}-{partition}: {}", error.message);
-        let is_final = since.elapsed() >= TIMEOUT || self.0.len() > RECORDS_MAX;
+        let is_final = since.elapsed() >= TIMEOUT
+            || self.0.len() > RECORDS_MAX
+            || (!config.deletes && idle >= IDLE_TIMEOUT);
         Some((ConnectError::connect(message).caused_by(error.clone()), is_final))
     }
 
@@ -118,5 +177,47 @@ impl Collisions {
             }
         }
         offsets
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct};
+
+    use super::super::config::config;
+    use super::*;
+
+    const UNCHANGED: &str = "__debezium_unavailable_value";
+
+    fn change<'a>(position: &'a RecordPosition, key: &str, large: &str) -> Change<'a> {
+        let fields = ["k", "large"].map(|name| Field::new(name, Schema::new(SchemaType::String)));
+        let schema = Arc::new(Schema::structure(fields.to_vec()));
+        let values = [key, large].map(|text| Value::String(text.to_owned())).to_vec();
+        let row = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+        let record = Cow::Owned(ConnectRecord::new("t", SchemaAndValue::new(schema, row)));
+        let table = TableName { schema: None, name: "t".to_owned() };
+        Change { index: 0, operation: Operation::Write, table, record, position }
+    }
+
+    #[test]
+    fn a_waiting_record_passes_its_large_values_to_the_next_record_of_its_key() {
+        let config = config(&[("pk.mode", "record_value"), ("pk.fields", "k")]).expect("valid");
+        let position = RecordPosition { topic: "t".into(), partition: 0, offset: 0 };
+        let change = |(key, large)| change(&position, key, large);
+        let mut collisions = Collisions::default();
+        for collided in [("a", "old"), ("a", "new"), ("a", UNCHANGED)].map(change) {
+            let mut rejected = vec![(0, WriteError::collision(&collided.table, "", ""))];
+            collisions.update(&config, &[collided], &mut rejected);
+        }
+        let is_final = |idle| collisions.oldest(&config, idle).expect("a collision").1;
+        assert!(!is_final(Duration::ZERO) && is_final(IDLE_TIMEOUT));
+
+        let mut batch = [("b", UNCHANGED), ("a", UNCHANGED), ("a", UNCHANGED)].map(change);
+        collisions.complete(&config, &mut batch);
+        let expected = [("b", UNCHANGED), ("a", "new"), ("a", UNCHANGED)].map(change);
+        let row = |change: Change<'_>| change.record.value.value.clone();
+        assert_eq!(batch.map(row), expected.map(row));
     }
 }

@@ -211,6 +211,8 @@ struct JdbcTask<D: SinkDialect> {
     /// Empty except in Debezium's sink.
     partitions: Partitions,
     collisions: Collisions,
+    /// The time at which records were last written.
+    written_at: Instant,
     /// Records from the last batch that the database rejected.
     rejected: Vec<(usize, ConnectError)>,
     /// Number of failures since the last successful batch.
@@ -229,6 +231,7 @@ impl<D: SinkDialect> JdbcTask<D> {
             routing,
             partitions: Partitions::default(),
             collisions: Collisions::default(),
+            written_at: Instant::now(),
             writer: Writer::new(config, server),
             rejected: Vec::new(),
             failures: 0,
@@ -254,9 +257,11 @@ impl<D: SinkDialect> JdbcTask<D> {
                 Err(failure) => return Err(failure.error),
             }
         }
+        self.collisions.complete(config, &mut changes);
         let mut left_out = self.writer.write(&changes, false).await?;
-        if self.writer.config().deletes {
-            self.collisions.update(self.writer.config(), &changes, &mut left_out);
+        self.collisions.update(self.writer.config(), &changes, &mut left_out);
+        if !changes.is_empty() {
+            self.written_at = Instant::now();
         }
         rejected.extend(left_out.into_iter().map(|(index, failure)| (index, failure.error)));
         // Only the records of the current batch can go to the dead-letter queue.
@@ -283,7 +288,7 @@ impl<D: SinkDialect> JdbcTask<D> {
 
     /// Reports the records that wait, and fails if they have waited for too long.
     fn check_collisions(&self) -> Result<(), ConnectError> {
-        match self.collisions.oldest() {
+        match self.collisions.oldest(self.writer.config(), self.written_at.elapsed()) {
             Some((error, true)) => return Err(error),
             Some((error, false)) => {
                 retrying(COLLISION, format_args!("waiting for a row to change at {error}"));

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
+use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value, long_decimal};
+use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::{InsertMode, KeyMode, ROUNDING, SinkConfig};
@@ -67,6 +68,10 @@ pub struct SinkColumn {
     pub awaits_null: bool,
     /// The size of an integer column that the sink widens for a larger value.
     pub integer_bits: Option<u32>,
+    /// Whether the sink widens the column for a decimal that it would round.
+    pub is_rescalable: bool,
+    /// Whether the field is the JSON text of a property that the record's schema does not declare.
+    pub is_undeclared: bool,
     origin: Origin,
 }
 
@@ -83,17 +88,41 @@ impl SinkColumn {
 
     /// Returns true if the sink must alter the column before it can write a record's value.
     pub fn is_outgrown_by(&self, record: &ConnectRecord) -> bool {
-        if !self.awaits_null && self.integer_bits.is_none() {
+        if !self.awaits_null && self.integer_bits.is_none() && !self.is_rescalable {
             return false;
         }
+        let is_rounded = |digits: &[u8], scale| {
+            let precision = self.precision.filter(|_| self.is_rescalable);
+            precision.is_some_and(|limit| !limit.holds(&long_decimal::text(digits, scale)))
+        };
         let number = match *value(self, record) {
             Value::Null => return self.awaits_null,
+            Value::Decimal(ref number) => return is_rounded(&number.to_bytes(), number.scale),
+            Value::Bytes(ref digits) => {
+                return is_rounded(digits, self.schema.scale().unwrap_or(0));
+            }
             Value::Int16(number) => number.into(),
             Value::Int32(number) => number.into(),
             Value::Int64(number) => number,
             _ => return false,
         };
         self.integer_bits.is_some_and(|bits| !matches!(number >> (bits - 1), 0 | -1))
+    }
+
+    /// Converts the JSON text of an undeclared property to the value that the column should store.
+    pub fn unquoted<'a>(&self, value: Cow<'a, Value>) -> Cow<'a, Value> {
+        if !self.is_undeclared || self.kind.starts_with("json") {
+            return value;
+        }
+        let scalar = value.as_str().filter(|text| !text.starts_with(['{', '[']));
+        match scalar.and_then(|text| Json::parse(text.as_bytes()).ok()) {
+            Some(Json::String(text)) => Cow::Owned(Value::String(text)),
+            // MySQL's booleans are numbers.
+            Some(Json::Boolean(flag)) if self.kind.starts_with("tinyint") => {
+                Cow::Owned(Value::Boolean(flag))
+            }
+            _ => value,
+        }
     }
 
     /// Returns true if the field can have values that a column with this precision would round.
@@ -157,6 +186,8 @@ impl SinkColumn {
             has_row_security: false,
             awaits_null: false,
             integer_bits: None,
+            is_rescalable: false,
+            is_undeclared: false,
             origin,
         }
     }
@@ -271,9 +302,16 @@ pub fn columns(
             for (index, field) in schema.fields.iter().enumerate() {
                 let is_included = config.fields.matches(&record.topic, &field.name);
                 if is_included && is_free(&columns, &field.name) {
-                    let schema = Arc::clone(&field.schema);
-                    let origin = Origin::ValueField(index);
-                    columns.push(SinkColumn::new(&field.name, schema, false, origin));
+                    let is_undeclared = field.schema.is_undeclared();
+                    // A new column holds strings without their quotes, so its type is not JSON.
+                    let schema = if is_undeclared {
+                        Arc::new(Schema::optional(SchemaType::String))
+                    } else {
+                        Arc::clone(&field.schema)
+                    };
+                    let column =
+                        SinkColumn::new(&field.name, schema, false, Origin::ValueField(index));
+                    columns.push(SinkColumn { is_undeclared, ..column });
                 }
             }
         }
@@ -365,7 +403,8 @@ fn keys(
                     "pk.mode record_value is not supported with String value schemas".to_owned()
                 }));
             }
-            let all = schema.fields.iter().map(|field| field.name.clone()).collect();
+            let declared = schema.fields.iter().filter(|field| !field.schema.is_undeclared());
+            let all = declared.map(|field| field.name.clone()).collect();
             let names = if fields.is_empty() { all } else { fields.clone() };
             let find = |field: &String| {
                 let (index, found) = schema.field(field).ok_or_else(|| {
@@ -423,7 +462,7 @@ impl SinkColumn {
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_api::data::{Field, Struct};
+    use ottla_connect_api::data::{Field, Struct, UNDECLARED};
 
     use super::super::config::config;
     use super::*;
@@ -472,6 +511,43 @@ mod tests {
             ])
         );
         assert!(names(&[("pk.mode", "record_key"), ("pk.fields", "x")]).is_err());
+    }
+
+    #[test]
+    fn an_undeclared_property_is_no_key_and_loses_its_quotes() {
+        let mut record = record();
+        let schema = Arc::make_mut(record.value.schema.as_mut().expect("a schema"));
+        let marker = (UNDECLARED.to_owned(), "true".to_owned());
+        Arc::make_mut(&mut schema.fields[2].schema).parameters.push(marker);
+        let config = config(&[("pk.mode", "record_value")]).expect("valid");
+        let mut column = columns(&config, "t", &record).expect("valid").remove(2);
+        assert!(column.is_undeclared && !column.is_key);
+        let text = |text: &str| Value::String(text.to_owned());
+        for (kind, json, expected) in [
+            ("text", r#""a\"b""#, text(r#"a"b"#)),
+            ("text", "[1]", text("[1]")),
+            ("numeric", "1.10", text("1.10")),
+            ("jsonb", r#""a""#, text(r#""a""#)),
+            ("tinyint(1)", "true", Value::Boolean(true)),
+        ] {
+            column.kind = kind.to_owned();
+            assert_eq!(*column.unquoted(Cow::Owned(text(json))), expected, "{json}");
+        }
+    }
+
+    #[test]
+    fn only_a_decimal_that_would_be_rounded_outgrows_its_column() {
+        let column = SinkColumn {
+            precision: Some(Precision::Scale(2)),
+            is_rescalable: true,
+            ..SinkColumn::example("n", Schema::new(SchemaType::Bytes), false)
+        };
+        let is_outgrown = ["1.5000", "1.5010"].map(|text| {
+            let mut record = record();
+            record.value.value = long_decimal::value(text, 4).expect("a number");
+            column.is_outgrown_by(&record)
+        });
+        assert_eq!(is_outgrown, [false, true]);
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub struct TableCache {
     known: BTreeMap<TableName, CachedColumns>,
     /// The columns of the last whole row that was written to each table.
     row_columns: BTreeMap<TableName, Arc<SinkColumns>>,
+    /// The columns of each table whose scale the database has refused to change.
+    fixed_scales: BTreeMap<TableName, BTreeSet<String>>,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
@@ -85,6 +87,9 @@ impl TableCache {
             Some(existing) => existing,
             None => editor.look_up().await?,
         };
+        if !config.auto_evolve && !existing.is_empty() {
+            omit_undeclared(table, &existing, &mut columns);
+        }
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
         let mut defined = if !existing.is_empty() {
@@ -94,9 +99,10 @@ impl TableCache {
         } else {
             editor.create(&mut existing, &columns).await
         };
-        adopt(config, &existing, &mut columns);
+        let fixed_scales = self.fixed_scales.entry(table.clone()).or_default();
+        adopt(config, &existing, fixed_scales, &mut columns);
         if defined.is_ok() {
-            defined = editor.widen(&mut existing, &mut columns, change).await;
+            defined = editor.widen(&mut existing, fixed_scales, &mut columns, change).await;
         }
         if !existing.is_empty() {
             self.existing.insert(table.clone(), existing);
@@ -211,9 +217,29 @@ pub fn find<'a>(
     existing.get_key_value(column_name).or_else(|| existing.iter().find(is_same))
 }
 
+/// Removes the properties that neither the record's schema nor the table declares.
+fn omit_undeclared(table: &TableName, existing: &Columns, columns: &mut SinkColumns) {
+    let count = columns.len();
+    columns.retain(|column| !column.is_undeclared || find(existing, &column.name).is_some());
+    if columns.len() < count {
+        let message = format!(
+            "{} has no columns for some properties that the records' schema does not declare; \
+             hint: add them and restart the task, or set preserve.additional.properties=false on \
+             the converter",
+            table.full_name()
+        );
+        ottla_connect_warnings::skipped(&message, &message);
+    }
+}
+
 /// Copies each column's type and exact name from the table, because quoted names are
 /// case-sensitive.
-fn adopt(config: &SinkConfig, existing: &Columns, columns: &mut SinkColumns) {
+fn adopt(
+    config: &SinkConfig,
+    existing: &Columns,
+    fixed_scales: &BTreeSet<String>,
+    columns: &mut SinkColumns,
+) {
     for column in columns {
         if let Some((name, found)) = find(existing, &column.name) {
             column.name.clone_from(name);
@@ -222,6 +248,7 @@ fn adopt(config: &SinkConfig, existing: &Columns, columns: &mut SinkColumns) {
             column.precision = found.precision.filter(|precision| {
                 config.allows_rounding != Some(true) && column.can_exceed(*precision)
             });
+            column.is_rescalable = has_larger_scale(config, column) && !fixed_scales.contains(name);
             column.is_loose = found.is_loose && column.schema.kind == SchemaType::String;
             column.has_row_security = found.has_row_security;
             let is_filled = config.fills_defaults && column.schema.default.is_some();
@@ -261,8 +288,8 @@ fn outgrown<'a>(
         .filter(move |column| (is_write || column.is_key) && column.is_outgrown_by(&change.record))
 }
 
-/// Returns true if a field's scale has grown since the sink created its column. Confluent's sink
-/// limits the scale only in MySQL, where it uses the maximum precision.
+/// Returns true if a field's scale exceeds that of a column that the sink may have created.
+/// Confluent's sink limits the scale only in MySQL, where it uses the maximum precision.
 fn has_larger_scale(config: &SinkConfig, column: &SinkColumn) -> bool {
     let is_own_type = if config.debezium.is_some() {
         column.kind == "numeric" || column.kind.starts_with("decimal(")
@@ -370,6 +397,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
     async fn widen(
         &mut self,
         existing: &mut Columns,
+        fixed_scales: &mut BTreeSet<String>,
         all: &mut SinkColumns,
         change: &Change<'_>,
     ) -> Result<(), WriteError> {
@@ -378,12 +406,16 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         }
         // The table may have been altered since it was cached.
         *existing = self.look_up().await?;
-        adopt(self.config, existing, all);
+        adopt(self.config, existing, fixed_scales, all);
         for (column, change) in self.column_changes(all, change) {
-            self.alter_column(&column, &change).await?;
+            if !column.is_rescalable || change == ColumnChange::Nullable {
+                self.alter_column(&column.name, &change).await?;
+            } else if !self.try_to_alter_column(&column.name, &change).await? {
+                fixed_scales.insert(column.name.clone());
+            }
         }
         *existing = self.look_up().await?;
-        adopt(self.config, existing, all);
+        adopt(self.config, existing, fixed_scales, all);
         Ok(())
     }
 
@@ -391,17 +423,16 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         &self,
         all: &[SinkColumn],
         change: &Change<'_>,
-    ) -> Vec<(String, ColumnChange)> {
-        let rescaled = all.iter().filter(|column| has_larger_scale(self.config, column));
+    ) -> Vec<(SinkColumn, ColumnChange)> {
         let needed = |column: &SinkColumn| {
             let needed = if column.awaits_null && fields::value(column, &change.record).is_null() {
                 ColumnChange::Nullable
             } else {
                 ColumnChange::Type(self.connection.type_of(column, all)?)
             };
-            Some((column.name.clone(), needed))
+            Some((column.clone(), needed))
         };
-        outgrown(all, change).chain(rescaled).filter_map(needed).collect()
+        outgrown(all, change).filter_map(needed).collect()
     }
 
     async fn alter_column(
@@ -413,6 +444,31 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         let sql = self.connection.alter_column_sql(quotes, &self.name, column, change).await;
         let sql = sql.map_err(|error| read_error(error, &self.name))?;
         self.run_ddl(&sql).await
+    }
+
+    /// Returns false if the database refuses the change, for example because a view uses the column.
+    async fn try_to_alter_column(
+        &mut self,
+        column: &str,
+        change: &ColumnChange,
+    ) -> Result<bool, WriteError> {
+        self.run_if_transactional("SAVEPOINT altered").await?;
+        match self.alter_column(column, change).await {
+            Ok(()) => Ok(true),
+            Err(failure) if failure.error.is_retriable() => Err(failure),
+            Err(failure) => {
+                tracing::warn!(error = %failure.error, "the column keeps its type");
+                self.run_if_transactional("ROLLBACK TO SAVEPOINT altered").await.map(|()| false)
+            }
+        }
+    }
+
+    async fn run_if_transactional(&mut self, sql: &str) -> Result<(), WriteError> {
+        if !D::HAS_TRANSACTIONAL_DDL {
+            return Ok(());
+        }
+        let result = self.connection.run(sql).await;
+        result.map_err(|error| WriteError::from_database_error(error, &format!("cannot run {sql}")))
     }
 
     /// Makes columns nullable if the source has dropped them or this connector does not write them.
@@ -491,6 +547,28 @@ mod tests {
             )
         });
         check_names::<D>(&D::table("t", false), &columns).is_err()
+    }
+
+    #[test]
+    fn only_undeclared_properties_without_a_column_are_omitted() {
+        let text = ExistingColumn {
+            kind: "text".to_owned(),
+            is_required: false,
+            rejects_null: false,
+            is_loose: false,
+            has_row_security: false,
+            is_identity: false,
+            precision: None,
+        };
+        let column = |(name, is_undeclared)| {
+            let mut column = SinkColumn::example(name, Schema::new(SchemaType::String), false);
+            column.is_undeclared = is_undeclared;
+            column
+        };
+        let mut columns = [("a", false), ("b", true), ("c", true)].map(column).to_vec();
+        let existing = Columns::from([("b".to_owned(), text)]);
+        omit_undeclared(&Postgres::table("t", false), &existing, &mut columns);
+        assert_eq!(columns, [("a", false), ("b", true)].map(column));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
 //! Rejected records go to the dead-letter queue, and the rest are committed. The same happens to a
-//! batch with a [collision](super::collisions) if deletes are applied.
+//! batch with a [collision](super::collisions).
 //!
 //! Values are converted and checked with cached column types. The types are read again before the
 //! commit, when the transaction's locks keep them from changing. If they differ, the batch is rolled
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 
 use super::changes::{Change, Operation};
-use super::collisions::Rejected;
+use super::collisions::{Rejected, Unwritten};
 use super::config::{InsertMode, KeyMode, SinkConfig};
 use super::dialect::{Action, Run, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
@@ -122,8 +122,7 @@ impl<D: SinkDialect> Writer<D> {
     }
 
     fn may_leave_out(&self, failure: &WriteError) -> bool {
-        (failure.is_caused_by_record && self.config.tolerates_errors)
-            || (failure.is_collision && self.config.deletes)
+        failure.is_collision || (failure.is_caused_by_record && self.config.tolerates_errors)
     }
 
     async fn attempt(
@@ -234,12 +233,15 @@ impl<D: SinkDialect> Writer<D> {
     ) -> Result<Rejected, WriteError> {
         let action = "cannot write an individual record";
         let mut left_out = Vec::new();
+        let mut unwritten = Unwritten::default();
         for change in changes {
+            let mut completed = change.clone();
+            unwritten.complete(&self.config, &mut completed);
             connection
                 .run("SAVEPOINT one")
                 .await
                 .map_err(|error| WriteError::from_database_error(error, action))?;
-            let mut written = self.rows(connection, std::slice::from_ref(change)).await;
+            let mut written = self.rows(connection, &[completed]).await;
             if let Some(check) = D::CHECK_CONSTRAINTS
                 && written.is_ok()
                 && strategy == WriteStrategy::Checked
@@ -250,8 +252,14 @@ impl<D: SinkDialect> Writer<D> {
                     .map_err(|error| WriteError::from_row_error(error, action));
             }
             let end = match written {
-                Ok(()) => "RELEASE SAVEPOINT one",
+                Ok(()) => {
+                    unwritten.remove(&self.config, change);
+                    "RELEASE SAVEPOINT one"
+                }
                 Err(failure) if self.may_leave_out(&failure) => {
+                    if failure.is_collision {
+                        unwritten.add(&self.config, change);
+                    }
                     left_out.push((change.index, failure));
                     if D::HAS_TRANSACTIONAL_DDL {
                         // The rollback also removes any table that was created for the record.
@@ -358,7 +366,7 @@ impl<D: SinkDialect> Writer<D> {
             statements::action(config.insert_mode, name, &columns, is_partial)?
         };
         let parameter = |column: &SinkColumn| {
-            let value = fields::value(column, record);
+            let value = column.unquoted(fields::value(column, record));
             let is_filled = value.is_null() && (config.fills_defaults || !column.schema.optional);
             let default = column.schema.default.as_ref().filter(|_| is_filled);
             let value = default.unwrap_or(&value);

@@ -1,7 +1,10 @@
 //! The queries that find a [`Window`]'s late rows and the transactions that may add more.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use ottla_connect_api::ConnectError;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::blocks::{Block, Tally, index_of, span_of};
 use super::dialect::SourceDialect;
@@ -12,6 +15,8 @@ use crate::DatabaseError as _;
 
 /// Number of row IDs that are fetched at once.
 const FETCH_ROWS: usize = 1000;
+/// Time after which the current time has changed, even if it has no fractional seconds.
+const CLOCK_TICK: Duration = Duration::from_secs(1);
 
 /// The result of a search.
 pub struct Findings {
@@ -39,6 +44,10 @@ impl<D: SourceDialect> Scanner<'_, D> {
         if let Some(span) = window.remembered() {
             self.scan(span, self.rows.compares_values, |row| window.remember(row)).await?;
         }
+        // The digest has no values if the previous task found that they keep changing.
+        if window.offset() != offset && self.rows.is_computed {
+            window.ignore_values();
+        }
         Ok(if window.offset() == offset { window } else { Window::new(offset.position, settled) })
     }
 
@@ -51,7 +60,15 @@ impl<D: SourceDialect> Scanner<'_, D> {
         let Some(span) = window.remembered() else {
             return Ok(Findings { blocks, late: None, settled });
         };
-        let search = self.compare(window, span).await?;
+        let mut search = self.compare(window, span).await?;
+        if self.rows.is_computed
+            && self.compares_values(window)
+            && search.has_only_late_rows()
+            && self.values_keep_changing(span).await?
+        {
+            window.ignore_values();
+            search = self.compare(window, span).await?;
+        }
         let late = search.late;
         window.apply(search);
         Ok(Findings { blocks, late, settled })
@@ -110,8 +127,28 @@ impl<D: SourceDialect> Scanner<'_, D> {
 
     async fn compare(&mut self, window: &Window, span: Span) -> Result<Search, ConnectError> {
         let mut search = Search::new(span);
-        self.scan(span, self.rows.compares_values, |row| _ = search.is_late(window, row)).await?;
+        let is_whole = self.compares_values(window);
+        self.scan(span, is_whole, |row| _ = search.is_late(window, row)).await?;
         Ok(search)
+    }
+
+    fn compares_values(&self, window: &Window) -> bool {
+        self.rows.compares_values && !window.ignores_values()
+    }
+
+    /// Returns true if the rows have a value that differs in each query, such as the current time.
+    async fn values_keep_changing(&mut self, span: Span) -> Result<bool, ConnectError> {
+        let mut sample = BTreeSet::new();
+        self.scan(span, true, |row| _ = sample.len() < FETCH_ROWS && sample.insert(row)).await?;
+        let positions: BTreeSet<Position> = sample.iter().map(|row| row.position).collect();
+        sleep(CLOCK_TICK).await;
+        let (mut has_same_position, mut has_same_row) = (false, false);
+        let compare = |row: RowId| {
+            has_same_position |= positions.contains(&row.position);
+            has_same_row |= sample.contains(&row);
+        };
+        self.scan(span, true, compare).await?;
+        Ok(has_same_position && !has_same_row)
     }
 
     /// Visits the rows of a span in order. Their content is meaningful only if `is_whole`.

@@ -137,8 +137,13 @@ impl ModeColumns {
     }
 
     /// Returns true if only a timestamp detects new rows, so that many rows can share a position.
-    pub fn has_only_time(&self) -> bool {
+    fn has_only_time(&self) -> bool {
         self.time.is_some() && self.incrementing.is_none()
+    }
+
+    /// Returns true if different rows, or two versions of a row, can have the same position.
+    pub fn shares_positions(&self) -> bool {
+        self.has_only_time() || self.time.as_ref().is_some_and(|time| time.resolution_us > 1)
     }
 
     /// Converts a committed offset, which may be from another mode, to a position.
@@ -335,6 +340,12 @@ mod tests {
         for suffix in ["", "LOCK IN SHARE MODE", ", credit_limit"] {
             assert!(!columns("at", "").is_split_by(suffix), "{suffix}");
         }
+    }
+
+    #[test]
+    fn versions_of_a_row_share_a_position_within_one_second() {
+        assert!(columns("at", "id").shares_positions());
+        assert!(!columns("", "id").shares_positions());
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub struct Rows<Form> {
     epoch_format: Option<EpochFormat>,
     /// Whether rows with the same position are told apart by their values.
     pub compares_values: bool,
+    /// Whether the rows may come from a query or view, which can compute other values each time.
+    pub is_computed: bool,
 }
 
 impl<Form> Rows<Form> {
@@ -79,10 +81,9 @@ impl<Form> Rows<Form> {
         });
         let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
         let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
-        // A query or view can have a value that differs each time, such as the current time.
-        let is_stored = config.query.is_none() && !config.tables.types.contains(&TableType::View);
         Ok(Rows {
-            compares_values: is_stored && mode.has_only_time(),
+            compares_values: mode.shares_positions(),
+            is_computed: config.query.is_some() || config.tables.types.contains(&TableType::View),
             origin,
             mode,
             partition,

@@ -71,6 +71,8 @@ pub struct Window {
     aged: Position,
     /// The open transactions, each with the position after which its rows are.
     transactions: BTreeMap<String, Position>,
+    /// Whether only positions identify rows, because their values differ in each query.
+    ignores_values: bool,
 }
 
 impl Window {
@@ -85,6 +87,20 @@ impl Window {
             heads: VecDeque::new(),
             aged: settled,
             transactions: BTreeMap::new(),
+            ignores_values: false,
+        }
+    }
+
+    pub fn ignores_values(&self) -> bool {
+        self.ignores_values
+    }
+
+    /// Identifies rows only by their positions from now on.
+    pub fn ignore_values(&mut self) {
+        self.ignores_values = true;
+        self.digest = 0;
+        for (row, copies) in std::mem::take(&mut self.rows) {
+            self.add(row, copies);
         }
     }
 
@@ -131,8 +147,7 @@ impl Window {
             self.blocks.count(row.position, 1);
             return;
         }
-        *self.rows.entry(row).or_default() += 1;
-        self.digest = self.digest.wrapping_add(hash(&row));
+        self.add(row, 1);
         if self.rows.len() > ROWS_MAX
             && let Some((oldest, _)) = self.rows.first_key_value()
         {
@@ -173,14 +188,27 @@ impl Window {
     }
 
     /// Applies a search of all remembered rows. Ambiguous rows are forgotten so that they are sent
-    /// again. Rows that are gone are forgotten so that a restart finds the same digest.
-    pub fn apply(&mut self, mut search: Search) {
-        search.found.sort_unstable();
-        let is_gone = |row: &RowId| search.found.binary_search(row).is_err();
-        let gone: Vec<RowId> = self.rows.keys().copied().filter(is_gone).collect();
-        for row in gone.into_iter().chain(search.ambiguous) {
+    /// again. Copies that are gone are forgotten so that no late row passes for one of them, and
+    /// so that a restart finds the same digest.
+    pub fn apply(&mut self, search: Search) {
+        self.rows.clear();
+        self.digest = 0;
+        for (row, copies) in search.found {
+            self.add(row, copies);
+        }
+        for row in search.ambiguous {
             self.remove(row);
         }
+    }
+
+    fn identify(&self, row: RowId) -> RowId {
+        RowId { content: row.content.filter(|_| !self.ignores_values), ..row }
+    }
+
+    fn add(&mut self, row: RowId, copies: u64) {
+        let row = self.identify(row);
+        *self.rows.entry(row).or_default() += copies;
+        self.digest = self.digest.wrapping_add(hash(&row).wrapping_mul(copies));
     }
 
     /// Forgets all copies of a row, and returns their number.
@@ -214,8 +242,8 @@ pub struct Search {
     pub late: Option<Span>,
     /// Late rows that cannot be told apart from rows that have been sent.
     ambiguous: Vec<RowId>,
-    /// The remembered rows that still exist.
-    found: Vec<RowId>,
+    /// The remembered rows that still exist, each with the number of its remembered copies that do.
+    found: BTreeMap<RowId, u64>,
 }
 
 impl Search {
@@ -226,12 +254,18 @@ impl Search {
             copies: BTreeMap::new(),
             late: None,
             ambiguous: Vec::new(),
-            found: Vec::new(),
+            found: BTreeMap::new(),
         }
+    }
+
+    /// Returns true if there are rows, and none of them is remembered.
+    pub fn has_only_late_rows(&self) -> bool {
+        self.late.is_some() && self.found.is_empty()
     }
 
     /// Returns true if the next row has not been sent.
     pub fn is_late(&mut self, window: &Window, row: RowId) -> bool {
+        let row = window.identify(row);
         if row.position != self.current.last {
             self.current = Span { after: self.current.last, last: row.position };
             self.copies.clear();
@@ -239,10 +273,8 @@ impl Search {
         if let Some(&sent) = window.rows.get(&row) {
             let copies = self.copies.entry(row).or_default();
             *copies += 1;
-            if *copies == 1 {
-                self.found.push(row);
-            }
             if *copies <= sent {
+                self.found.insert(row, *copies);
                 return false;
             }
             if *copies == sent + 1 && row.content.is_none() {
@@ -292,6 +324,31 @@ mod tests {
         window.remember(row(3));
         window.settle(id(0));
         assert_eq!(window.offset(), Offset { position: id(5), unsettled: None });
+    }
+
+    #[test]
+    fn a_late_row_does_not_pass_for_a_row_that_has_left_its_position() {
+        let position = Position { timestamp_us: Some(1), incrementing: None };
+        let row = |content| RowId { position, content: Some(content) };
+        let finds_late_rows = |window: &mut Window, contents: &[u64]| {
+            let mut search = Search::new(window.remembered().unwrap());
+            let late = contents.iter().filter(|content| search.is_late(window, row(**content)));
+            let has_late_rows = late.count() > 0;
+            window.apply(search);
+            has_late_rows
+        };
+        let read = || {
+            let mut window = Window::new(Position::default(), Position::default());
+            window.advance(position, &mut [1, 2, 3].map(row).to_vec(), 0);
+            window
+        };
+        assert!(finds_late_rows(&mut read(), &[2, 3, 4]));
+
+        let mut counted = read();
+        counted.ignore_values();
+        assert!(!finds_late_rows(&mut counted, &[4, 5, 6]));
+        assert!(!finds_late_rows(&mut counted, &[7, 8]));
+        assert!(finds_late_rows(&mut counted, &[9, 10, 11]));
     }
 
     #[test]

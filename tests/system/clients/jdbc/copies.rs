@@ -3,7 +3,8 @@
 use super::{SINK, TestDatabase, assert_fails, status, with_schema};
 use crate::clients::stores::{DEAD_LETTERS, Platform, headers, until};
 
-pub const TOPICS: [&str; 6] = ["letters", "renamed", "seconds", "migrated", "collided", "rescaled"];
+pub const TOPICS: [&str; 7] =
+    ["moved", "letters", "renamed", "seconds", "migrated", "collided", "rescaled"];
 
 const TEXT: &str = r#""type":"string""#;
 const TIMESTAMP: &str = r#""type":"int64","name":"org.apache.kafka.connect.data.Timestamp""#;
@@ -29,6 +30,7 @@ impl TestDatabase<'_> {
         ));
         self.only_colliding_records_are_rejected(platform, &sink);
         self.a_key_may_change_its_case_in_any_order(platform, &sink);
+        self.a_unique_value_may_move_without_deletes(platform, &sink);
         self.created_tables_follow_migrations(platform, &sink);
         self.created_decimals_follow_a_larger_scale(platform);
     }
@@ -72,6 +74,24 @@ impl TestDatabase<'_> {
         platform.write("renamed", [keyed(TEXT, "b", None)]);
         self.expect(platform, "renamed", rows, "A1, B3, c4");
         until(offsets, |offsets| offsets.contains(r#""kafka_offset":5"#));
+    }
+
+    /// The first record of `b` collides, and the second lacks its large value.
+    fn a_unique_value_may_move_without_deletes(&self, platform: &Platform, sink: &str) {
+        (self.sql)(
+            "CREATE TABLE moved (k varchar(9) PRIMARY KEY, u int UNIQUE, big text NOT NULL)",
+        );
+        let record = |(key, u, big)| {
+            let fields = r#"{"field":"u","type":"int32"},{"field":"big","type":"string"}"#;
+            let row = format!(r#"{{"u":{u},"big":"{big}"}}"#);
+            (keyed(TEXT, key, None).0, with_schema("Value", fields, &row))
+        };
+        let unchanged = "__debezium_unavailable_value";
+        let records = [("a", 1, "x"), ("b", 1, "y"), ("b", 3, unchanged), ("a", 2, "x")];
+        platform.write("moved", records.map(record));
+        platform.configure("moved", &format!("{sink}\ntopics=moved"));
+        let rows = "SELECT concat(k, u, big) FROM moved ORDER BY k";
+        self.expect(platform, "moved", rows, "a2x, b3y");
     }
 
     fn created_tables_follow_migrations(&self, platform: &Platform, sink: &str) {
@@ -119,5 +139,12 @@ impl TestDatabase<'_> {
         let exists = "SELECT count(*) FROM information_schema.tables WHERE table_name = 'rescaled'";
         self.expect(platform, "rescaled", exists, "1");
         self.expect(platform, "rescaled", "SELECT sum(n) FROM rescaled", "12.4634");
+
+        // PostgreSQL refuses to alter a column that a view uses, so the value is rounded.
+        (self.sql)(
+            "CREATE TABLE viewed (n decimal(9,2)); CREATE VIEW report AS SELECT n FROM viewed",
+        );
+        platform.configure("viewed", &format!("{sink}\ncollection.name.format=viewed"));
+        self.expect(platform, "viewed", "SELECT round(sum(n), 2) FROM viewed", "12.46");
     }
 }

@@ -8,7 +8,8 @@ use crate::clients::stores::{Platform, until};
 
 const MODES: [(&str, &str); 3] =
     [("id", "incrementing"), ("time", "timestamp"), ("both", "timestamp+incrementing")];
-pub const TOPICS: [&str; 3] = ["id-racing", "time-racing", "both-racing"];
+pub const TOPICS: [&str; 6] =
+    ["id-racing", "time-racing", "both-racing", "paid-paying", "plain", "clocked"];
 
 /// Returns the statement that inserts a row. Rows 2 to 5 have the same time.
 fn insert(id: u32) -> String {
@@ -32,7 +33,7 @@ impl TestDatabase<'_> {
             self.source(platform, name, &format!("table.whitelist=racing\nmode={mode}\n{columns}"));
         }
         let expect = |platform: &Platform, ids: &[i64], allows_duplicates: bool| {
-            for topic in TOPICS {
+            for topic in &TOPICS[..MODES.len()] {
                 let mut found = numbers(platform, topic, "id", ids.len());
                 found.sort_unstable();
                 assert_eq!(found, ids, "{topic}");
@@ -65,6 +66,39 @@ impl TestDatabase<'_> {
         platform.start_worker();
         expect(platform, &[1, 2, 3, 4, 5, 6, 8], true);
         for (name, _) in MODES {
+            platform.worker().send("DELETE", &format!("/connectors/{name}"), None);
+        }
+    }
+
+    /// A late transaction updates row 2 within its second, and inserts row 3 as row 1 leaves it.
+    pub(super) fn check_late_changes_within_a_second(&self, platform: &Platform) {
+        let TestDatabase { sql, local, .. } = self;
+        sql(&format!(
+            "CREATE TABLE paying (id int PRIMARY KEY, n int, at {local}(0) NOT NULL);
+            INSERT INTO paying VALUES (1, 1, '2024-01-01'), (2, 2, '2024-01-01')"
+        ));
+        let time = "timestamp.column.name=at";
+        let both = format!("{time}\nmode=timestamp+incrementing\nincrementing.column.name=id");
+        self.source(platform, "paid", &format!("table.whitelist=paying\n{both}"));
+        for (name, columns) in [("plain", "*"), ("clocked", "paying.*, now() AS seen")] {
+            let query = format!("query=SELECT {columns} FROM paying\ntopic.prefix={name}");
+            self.source(platform, name, &format!("{time}\nmode=timestamp\n{query}"));
+        }
+        for topic in &TOPICS[MODES.len()..] {
+            numbers(platform, topic, "n", 2);
+        }
+        sql("BEGIN; UPDATE paying SET n = 10, at = '2024-01-02' WHERE id = 1;
+            UPDATE paying SET n = 20 WHERE id = 2; INSERT INTO paying VALUES (3, 3, '2024-01-01');
+            COMMIT");
+        for topic in ["paid-paying", "plain"] {
+            let mut found = numbers(platform, topic, "n", 5);
+            found.sort_unstable();
+            assert_eq!(found, [1, 2, 3, 10, 20], "{topic}");
+        }
+        // The current time does not make a row look late in each search.
+        let clocked = platform.read("clocked", |records| records.len() >= 3);
+        assert!(clocked.len() <= 5, "{clocked:?}");
+        for name in ["paid", "plain", "clocked"] {
             platform.worker().send("DELETE", &format!("/connectors/{name}"), None);
         }
     }
