@@ -294,7 +294,7 @@ mod tests {
             (&[("max.connections", "0")], Some("Invalid max.connections 0")),
             (&[("max.connections.per.ip", "0")], Some("can be set to zero only if")),
             (&[("max.connections.per.ip", "0"), ("max.connections.per.ip.overrides", "a:1")], None),
-            (&[("max.connections.per.ip.overrides", "a")], Some("end -1, length 1")),
+            (&[("max.connections.per.ip.overrides", "a")], Some("-1) out of bounds for length 1")),
             (&[("log.retention.ms", "0")], Some("must be unlimited (-1)")),
             (&[("log.retention.ms", "-2"), ("a.plug-in", "x")], None),
             (&[("log.roll.ms", "0")], Some("log.roll.ms must be greater than or equal to 1")),

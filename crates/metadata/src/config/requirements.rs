@@ -309,8 +309,8 @@ fn connection_overrides(text: &str) -> Result<Vec<(&str, i32)>, String> {
 fn connection_override(entry: &str) -> Result<(&str, i32), String> {
     let Some((host, count)) = entry.rsplit_once(':') else {
         return Err(format!(
-            "Error parsing configuration property '{MAX_CONNECTIONS_PER_IP_OVERRIDES}': begin 0, \
-             end -1, length {}",
+            "Error parsing configuration property '{MAX_CONNECTIONS_PER_IP_OVERRIDES}': Range [0, \
+             -1) out of bounds for length {}",
             entry.encode_utf16().count()
         ));
     };
@@ -348,10 +348,19 @@ mod tests {
         ("max.connections.per.ip=0\nmax.connections.per.ip.overrides=,", Some("to zero only if")),
         ("max.connections.per.ip=0\nmax.connections.per.ip.overrides=127.0.0.1:5", None),
         ("max.connections.per.ip.overrides=127.0.0.1:x", Some("For input string: \"x\"")),
-        ("max.connections.per.ip.overrides=127.0.0.1", Some("begin 0, end -1, length 9")),
-        ("max.connections.per.ip.overrides=a:1,b", Some("begin 0, end -1, length 1")),
-        ("max.connections.per.ip.overrides=a:1,,b:2", Some("begin 0, end -1, length 0")),
-        ("max.connections.per.ip.overrides=,a:1", Some("begin 0, end -1, length 0")),
+        (
+            "max.connections.per.ip.overrides=127.0.0.1",
+            Some("Range [0, -1) out of bounds for length 9"),
+        ),
+        (
+            "max.connections.per.ip.overrides=a:1,b",
+            Some("Range [0, -1) out of bounds for length 1"),
+        ),
+        (
+            "max.connections.per.ip.overrides=a:1,,b:2",
+            Some("Range [0, -1) out of bounds for length 0"),
+        ),
+        ("max.connections.per.ip.overrides=,a:1", Some("Range [0, -1) out of bounds for length 0")),
         ("max.connections.per.ip.overrides=a b:1", Some("contains invalid addresses : a b")),
         ("max.connections.per.ip.overrides=a:", Some("For input string: \"\"")),
         ("max.connections.per.ip.overrides=a:1 , b: -2,::1:7,", None),
