@@ -14,6 +14,8 @@ const BARE_FUNCTIONS: [&str; 4] =
     ["CURRENT_CATALOG", "CURRENT_SCHEMA", "CURRENT_USER", "SESSION_USER"];
 /// The collations that compare strings by code point.
 const COLLATIONS: [&str; 3] = ["default", "C", "POSIX"];
+/// The tokens of the operator `~~`, which is `LIKE`.
+const LIKE_OPERATOR: &str = "OPERATOR ( PG_CATALOG . ~ ~ )";
 
 /// A range of bytes and its replacement.
 pub(super) type Edit = (Range<usize>, String);
@@ -117,6 +119,9 @@ impl<'t> Rewriter<'t> {
         if schema_length > 0 {
             return self.replace(index, schema_length, "");
         }
+        if cursor.is_next(LIKE_OPERATOR) {
+            return self.replace(index, LIKE_OPERATOR.split(' ').count(), " LIKE ");
+        }
         if cursor.is_next("OPERATOR ( PG_CATALOG .") && self.at(index + 5).is_next(")") {
             return self.replace(index, 6, &format!(" {} ", self.tokens[index + 4].text));
         }
@@ -208,7 +213,7 @@ impl<'t> Rewriter<'t> {
         } else if is_source && cursor.is_next("STRING_TO_ARRAY (") {
             ("UNNEST(ARRAY[STRING_TO_ARRAY(", "])")
         } else {
-            let is_pattern = self.follows(index, "LIKE")
+            let is_pattern = (self.follows(index, "LIKE") || self.follows(index, LIKE_OPERATOR))
                 && matches!(self.tokens[index].kind, TokenKind::Text(_) | TokenKind::Parameter(_));
             if is_pattern && !self.at(index + 1).eat_any(&["ESCAPE", "::", "||"]) {
                 self.append(index, " ESCAPE '\\'");
@@ -242,6 +247,10 @@ mod tests {
             ),
             ("SELECT user LIKE 'a' FROM t", "SELECT user LIKE 'a' FROM t;"),
             ("SELECT a LIKE $1 FROM pg_class", "SELECT a LIKE $1 ESCAPE '\\' FROM pg_class;"),
+            (
+                "SELECT a OPERATOR(pg_catalog.~~) $1 FROM pg_class",
+                "SELECT a  LIKE  $1 ESCAPE '\\' FROM pg_class;",
+            ),
         ] {
             let (Statement::Sql(found), _) = Statement::parse(text).unwrap() else {
                 panic!("{text}")
