@@ -2,6 +2,7 @@
 //! already seen. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
@@ -17,16 +18,13 @@ use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
 /// Last millisecond of the year 9999.
 const TIMESTAMP_MAX: i64 = 253_402_300_799_999;
 
-/// The maximum number of ties, and of composite keys, that are remembered from earlier responses.
+/// The maximum number of elements, and of composite keys, that are remembered from earlier responses.
 const REMEMBERED_MAX: usize = 100_000;
 
-/// The elements that have the offset's timestamp and were already seen. A response can list them in
-/// any order, so their positions decide only while none are known, as after a restart.
+/// The hashes of the offsets in recent responses. A response can list its elements in any order, so
+/// their times and positions decide only while none are known, as after a restart.
 #[derive(Debug, Default)]
-pub struct Ties {
-    timestamp: Option<i64>,
-    seen: BTreeSet<Offset>,
-}
+pub struct Seen(BTreeSet<u64>);
 
 /// The parts of recent composite keys. Joining them is ambiguous if a part is empty or contains `+`.
 #[derive(Debug, Default)]
@@ -58,7 +56,8 @@ pub enum Order {
 /// Determines which elements are new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filter {
-    /// Elements that are newer than the offset, or that follow the offset's element.
+    /// Elements that were not [`Seen`], or at first, that are newer than the offset or follow its
+    /// element.
     Offset,
     /// Elements that are newer than the offset.
     Timestamp,
@@ -172,12 +171,12 @@ impl PageFormat {
             .ok_or_else(|| "has a timestamp that is invalid or earlier than 1970".to_owned())
     }
 
-    /// Returns the elements after an offset, oldest first, and adds the latest ones to `ties`.
+    /// Returns the new elements, oldest first, and adds all elements to `seen`.
     pub fn unseen(
         &self,
         mut elements: Vec<Element>,
         offset: &Offset,
-        ties: &mut Ties,
+        seen: &mut Seen,
     ) -> Vec<Element> {
         let time = |element: Option<&Element>| element.and_then(|element| element.timestamp);
         let is_descending = time(elements.first()) > time(elements.last());
@@ -187,31 +186,29 @@ impl PageFormat {
         if self.filter == Filter::All {
             return elements;
         }
-        elements.sort_by_key(|element| element.timestamp);
         let last_time = offset.timestamp();
-        let newest_time = time(elements.last()).max(last_time);
-        let knows_ties = ties.timestamp == last_time && !ties.seen.is_empty();
         let mut is_past_offset = false;
-        let mut newest = Vec::new();
+        let mut listed = Vec::new();
         elements.retain(|element| {
-            if element.timestamp.is_none() {
-                return true;
+            let is_later = element.timestamp.is_none() || element.timestamp > last_time;
+            if element.timestamp.is_none() || self.filter == Filter::Timestamp {
+                return is_later;
             }
-            if element.timestamp == newest_time {
-                newest.push(element.offset.clone());
-            }
-            if element.timestamp != last_time || self.filter == Filter::Timestamp {
-                return element.timestamp > last_time;
-            }
-            let is_new =
-                if knows_ties { !ties.seen.contains(&element.offset) } else { is_past_offset };
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&element.offset.0);
+            listed.push(hash);
+            let is_new = if seen.0.is_empty() {
+                is_later || is_past_offset
+            } else {
+                !seen.0.contains(&hash)
+            };
             is_past_offset |= element.offset == *offset;
             is_new && element.offset != *offset
         });
-        if ties.timestamp != newest_time || ties.seen.len() > REMEMBERED_MAX {
-            *ties = Ties { timestamp: newest_time, seen: BTreeSet::new() };
+        if seen.0.len() > REMEMBERED_MAX && !listed.is_empty() {
+            seen.0.clear();
         }
-        ties.seen.extend(newest);
+        seen.0.extend(listed);
+        elements.sort_by_key(|element| element.timestamp);
         elements
     }
 
@@ -292,27 +289,30 @@ mod tests {
     }
 
     fn unseen_keys(settings: &[(&str, &str)], body: &str) -> Vec<String> {
-        unseen_keys_after(settings, body, &mut Ties::default())
+        unseen_keys_after(settings, body, &mut Seen::default())
     }
 
-    fn unseen_keys_after(settings: &[(&str, &str)], body: &str, ties: &mut Ties) -> Vec<String> {
+    fn unseen_keys_after(settings: &[(&str, &str)], body: &str, seen: &mut Seen) -> Vec<String> {
         let format = format(settings);
         let elements = format.elements(body.as_bytes()).expect("a list");
         let members = [(KEY, "b"), (TIMESTAMP, "1970-01-01T00:00:02Z")];
         let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
-        let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset, ties);
+        let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset, seen);
         unseen.iter().map(|element| element.offset.0[KEY].clone()).collect()
     }
 
     #[test]
     fn unsorted_lists_neither_lose_nor_repeat_elements() {
         let settings = [("http.response.record.offset.pointer", "key=/0, timestamp=/1")];
-        let unsorted = r#"[["b",2000],["d",4000],["a",1000],["c",3000]]"#;
-        assert_eq!(unseen_keys(&settings, unsorted), ["c", "d"]);
-        let mut ties = Ties::default();
-        assert!(unseen_keys_after(&settings, r#"[["a",2000],["b",2000]]"#, &mut ties).is_empty());
+        let unsorted = r#"[["d",4000],["a",1000],["b",2000],["e",1500],["c",5000]]"#;
+        let mut seen = Seen::default();
+        assert_eq!(unseen_keys_after(&settings, unsorted, &mut seen), ["e", "d", "c"]);
+        let late = r#"[["a",1000],["f",1200],["b",2000],["e",1500],["c",5000]]"#;
+        assert_eq!(unseen_keys_after(&settings, late, &mut seen), ["f"]);
+        let mut seen = Seen::default();
+        assert!(unseen_keys_after(&settings, r#"[["a",2000],["b",2000]]"#, &mut seen).is_empty());
         let shuffled = r#"[["c",2000],["b",2000],["a",2000]]"#;
-        assert_eq!(unseen_keys_after(&settings, shuffled, &mut ties), ["c"]);
+        assert_eq!(unseen_keys_after(&settings, shuffled, &mut seen), ["c"]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::config::SourceConfig;
 use super::offset::Offset;
-use super::page::{CompositeKeys, Ties};
+use super::page::{CompositeKeys, Seen};
 
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -31,7 +31,7 @@ pub struct HttpTask {
     config: SourceConfig,
     /// The offset of the last record returned to the worker.
     offset: Offset,
-    ties: Ties,
+    seen: Seen,
     keys: CompositeKeys,
     due: Instant,
     backoff: Backoff,
@@ -64,7 +64,7 @@ impl HttpTask {
         HttpTask {
             config,
             offset,
-            ties: Ties::default(),
+            seen: Seen::default(),
             keys: CompositeKeys::default(),
             due: Instant::now(),
             backoff,
@@ -126,7 +126,7 @@ impl HttpTask {
                 }
             }
         }
-        let elements = page.unseen(elements, &self.offset, &mut self.ties);
+        let elements = page.unseen(elements, &self.offset, &mut self.seen);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut delay = *interval;
         if let Some(last) = elements.last().filter(|last| last.offset != self.offset) {
