@@ -43,9 +43,21 @@ impl RowEncoder {
         columns: &[Column],
         data: &SchemaAndValue,
     ) -> Result<Vec<u8>, ConnectError> {
-        let members = self
+        let mut members = self
             .members(data.schema.as_deref(), &data.value)
             .ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
+        let kind_of =
+            |name: &str| columns.iter().find(|column| column.name == name).map(|found| &found.kind);
+        // The field's default is closer to the source than the default of the column's type.
+        for (name, schema, value) in &mut members {
+            if value.is_null()
+                && !self.rejects_nulls
+                && let Some(default) = schema.and_then(|schema| schema.default.as_ref())
+                && kind_of(name).is_some_and(|kind| !kind.accepts_null())
+            {
+                *value = default;
+            }
+        }
         if self.validates && matches!(data.value, Value::Struct(_)) {
             let has =
                 |name: &str| members.iter().any(|member| member.0 == name && !member.2.is_null());
@@ -53,13 +65,11 @@ impl RowEncoder {
                 columns.iter().find(|column| column.is_required && !has(&column.name))
             {
                 return Err(ConnectError::data(format!(
-                    "the column {} needs a value",
+                    "the column {} needs a value; hint: make it Nullable, or give it a default",
                     column.name
                 )));
             }
         }
-        let kind_of =
-            |name: &str| columns.iter().find(|column| column.name == name).map(|found| &found.kind);
         let mut out = Vec::new();
         self.write_object(&mut out, None, &members, &kind_of)?;
         Ok(out)
@@ -125,7 +135,20 @@ impl RowEncoder {
     ) -> Result<(), ConnectError> {
         let error = |mismatch: Mismatch| mismatch.in_column(column);
         let kind = declared.non_null();
+        let has_members =
+            matches!(kind, ColumnType::Tuple(_) | ColumnType::Map(..) | ColumnType::Any);
         let scalar = match value {
+            Value::Struct(_)
+                if !has_members && let Some((bytes, scale)) = long_decimal::variable(value) =>
+            {
+                self.decimal(column, kind, &long_decimal::text(bytes, scale))
+            }
+            Value::String(json)
+                if schema.is_some_and(Schema::is_undeclared)
+                    && let Ok(Json::String(text)) = Json::parse(json.as_bytes()) =>
+            {
+                return self.write_value(out, column, declared, None, &Value::String(text));
+            }
             Value::Struct(_) | Value::Map(_) => {
                 let members = self.members(schema, value).expect("structs and maps have members");
                 if let ColumnType::Map(keys, _) = kind {
@@ -295,6 +318,25 @@ mod tests {
         };
         assert_eq!(write("LowCardinality(Nullable(Int32))").as_deref(), Ok(r#"{"c":null}"#));
         assert!(write("Int32").unwrap_err().message.contains("not Nullable"));
+    }
+
+    #[test]
+    fn values_take_the_form_that_their_column_can_store() {
+        let defaulted = r#""type":"int32","default":7"#;
+        let variable = r#""type":"struct","name":"io.debezium.data.VariableScaleDecimal",
+            "fields":[{"field":"scale","type":"int32"},{"field":"value","type":"bytes"}]"#;
+        let undeclared = r#""type":"string","parameters":{"ottla.connect.undeclared":"true"}"#;
+        for (kind, schema, payload, expected) in [
+            ("Int32", defaulted, "null", "7"),
+            ("Nullable(Int32)", defaulted, "null", "null"),
+            ("Decimal(9, 2)", variable, r#"{"scale":2,"value":"B88="}"#, "19.99"),
+            ("String", undeclared, r#""\"a\"""#, r#""a""#),
+            ("UInt64", "none", "12345678901234567891", "12345678901234567891"),
+        ] {
+            let mut encoder = RowEncoder { validates: true, ..RowEncoder::default() };
+            let row = written(&mut encoder, kind, schema, payload);
+            assert_eq!(row, Ok(format!(r#"{{"c":{expected}}}"#)));
+        }
     }
 
     #[test]

@@ -218,7 +218,8 @@ mod tests {
             Column::from_description(&Json::object(described.map(|(key, text)| (key, text.into()))))
                 .unwrap()
         });
-        String::from_utf8(RowEncoder::default().text_rows(&columns, format, text).ok()?).ok()
+        let mut encoder = RowEncoder { rejects_nulls: true, ..RowEncoder::default() };
+        String::from_utf8(encoder.text_rows(&columns, format, text).ok()?).ok()
     }
 
     #[test]

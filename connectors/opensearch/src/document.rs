@@ -82,6 +82,19 @@ impl<'a> DocumentBuilder<'a> {
             (Value::Bytes(bytes), ..) if schema.is(logical::DECIMAL) => {
                 long_number(bytes, schema.scale().unwrap_or(0))
             }
+            // An existing index may have mapped the struct as an object.
+            (Value::Struct(_), ..)
+                if mapping.get("properties").is_none()
+                    && let Some((bytes, scale)) = long_decimal::variable(value) =>
+            {
+                long_number(bytes, scale)
+            }
+            (Value::String(json), ..)
+                if schema.is_undeclared()
+                    && let Ok(text @ Json::String(_)) = Json::parse(json.as_bytes()) =>
+            {
+                text
+            }
             (Value::Array(items), _, Some(element)) => {
                 let items = items.iter().map(|item| self.json(element, item, mapping));
                 Json::Array(items.collect::<Result<_, _>>()?)
@@ -225,6 +238,23 @@ mod tests {
         assert_eq!(number(123_456_789_012_345_678_901, 2), "1234567890123456789.01");
         assert_eq!(number(9_007_199_254_740_993, 0), "9007199254740993.0");
         assert_eq!(number(1_500_000_000_000_000_000, 18), "1.5");
+    }
+
+    #[test]
+    fn a_variable_scale_decimal_is_a_number_unless_it_is_mapped_as_an_object() {
+        let json = r#"{"schema":{"type":"struct","name":"io.debezium.data.VariableScaleDecimal",
+            "fields":[{"field":"scale","type":"int32"},{"field":"value","type":"bytes"}]},
+            "payload":{"scale":2,"value":"B88="}}"#;
+        let parse = |text: &str| Json::parse(text.as_bytes()).expect("JSON");
+        let read = JsonConverter::with_schemas().read(&parse(json)).expect("a value");
+        let schema = read.schema.as_deref().expect("a schema");
+        let config = config(Vendor::Confluent, &[]).expect("valid");
+        for (mapping, expected) in
+            [("{}", "19.99"), (r#"{"properties":{}}"#, r#"{"scale":2,"value":"B88="}"#)]
+        {
+            let written = DocumentBuilder::new(&config).json(schema, &read.value, &parse(mapping));
+            assert_eq!(written, Ok(parse(expected)));
+        }
     }
 
     #[test]

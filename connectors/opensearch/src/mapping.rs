@@ -28,6 +28,7 @@ fn field(documents: &DocumentBuilder<'_>, schema: &Schema) -> Option<Json> {
     let kind = match (schema.name.as_deref(), schema.kind) {
         (Some(logical::DATE | logical::TIME | logical::TIMESTAMP), _) => "date",
         (Some(logical::DECIMAL), _) | (_, SchemaType::Float64) => "double",
+        (Some("io.debezium.data.VariableScaleDecimal" | "VariableScaleDecimal"), _) => "double",
         (_, SchemaType::Boolean) => "boolean",
         (_, SchemaType::Int8) => "byte",
         (_, SchemaType::Int16) => "short",

@@ -11,6 +11,7 @@
 //! - `sink`: the connector and its task
 //! - `config`, `server`: settings, including addresses, credentials and TLS
 //! - `commands`, `values`: build the commands for a record; no I/O
+//! - `collisions`: detects different keys with the same text; no I/O
 //! - `deployment`: finds the servers to write to
 //! - `cluster`: routes keys to the primaries of a cluster
 //! - `batch`: writes records to one server, as a pipeline or transaction
@@ -21,6 +22,7 @@
 
 mod batch;
 mod cluster;
+mod collisions;
 mod commands;
 mod config;
 mod connection;

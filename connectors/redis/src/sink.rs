@@ -15,8 +15,9 @@ use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 use ottla_connectors_common::routing::TopicRouting;
 
 use crate::batch::{RejectedRecords, Write};
+use crate::collisions::AmbiguousKeys;
 use crate::commands::commands;
-use crate::config::{SinkConfig, definition};
+use crate::config::{SinkConfig, Target, definition};
 use crate::connection::Transport;
 use crate::deployment::Deployment;
 use crate::replicas::Replicas;
@@ -84,6 +85,7 @@ struct RedisTask {
     deployment: Option<Deployment>,
     known_nodes: BTreeSet<Address>,
     replicas: Replicas,
+    keys: AmbiguousKeys,
     backoff: Backoff,
     rejected: RejectedRecords,
     /// Whether the batch has been written on the open connections and only awaits confirmation from
@@ -143,6 +145,7 @@ impl RedisTask {
             deployment: None,
             known_nodes: BTreeSet::new(),
             replicas: Replicas::default(),
+            keys: AmbiguousKeys::default(),
             backoff: Backoff::new(INITIAL_BACKOFF, None),
             rejected: Vec::new(),
             awaits_confirmation: false,
@@ -162,7 +165,11 @@ impl RedisTask {
             let mut writes = Vec::new();
             let mut rejected = Vec::new();
             for (index, record) in records.iter().enumerate() {
-                match commands(config, &self.placeholders, record) {
+                let claimed = match config.target {
+                    Target::Stream => Ok(()),
+                    _ => self.keys.claim(&record.topic, &record.key.value),
+                };
+                match claimed.and_then(|()| commands(config, &self.placeholders, record)) {
                     Ok(commands) => writes.push(Write { index, commands }),
                     Err(error) => rejected.push((index, error)),
                 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, Value, logical, long_decimal};
+use ottla_connect_api::json::Json;
 
 pub type Text<'a> = Cow<'a, [u8]>;
 
@@ -40,6 +41,15 @@ pub fn field_text<'a>(schema: Option<&Schema>, value: &'a Value) -> Result<Text<
             schema.filter(|schema| schema.is(logical::DECIMAL)).and_then(Schema::scale)
     {
         return Ok(Cow::Owned(long_decimal::text(unscaled, scale).into_bytes()));
+    }
+    if let Some((unscaled, scale)) = long_decimal::variable(value) {
+        return Ok(Cow::Owned(long_decimal::text(unscaled, scale).into_bytes()));
+    }
+    if let Value::String(json) = value
+        && schema.is_some_and(Schema::is_undeclared)
+        && let Ok(Json::String(text)) = Json::parse(json.as_bytes())
+    {
+        return Ok(Cow::Owned(text.into_bytes()));
     }
     if let Value::Date(ms) = value
         && has_milliseconds(value)
@@ -82,5 +92,28 @@ fn contains(value: &Value, test: fn(&Value) -> bool) -> bool {
             entries.iter().any(|(key, item)| contains(key, test) || contains(item, test))
         }
         scalar => test(scalar),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::convert::JsonConverter;
+
+    use super::*;
+
+    #[test]
+    fn variable_scale_decimals_and_undeclared_strings_are_plain_text() {
+        let variable = r#""type":"struct","name":"io.debezium.data.VariableScaleDecimal",
+            "fields":[{"field":"scale","type":"int32"},{"field":"value","type":"bytes"}]"#;
+        let undeclared = r#""type":"string","parameters":{"ottla.connect.undeclared":"true"}"#;
+        for (schema, payload, expected) in
+            [(variable, r#"{"scale":2,"value":"B88="}"#, "19.99"), (undeclared, r#""\"a\"""#, "a")]
+        {
+            let json = format!(r#"{{"schema":{{{schema}}},"payload":{payload}}}"#);
+            let json = Json::parse(json.as_bytes()).unwrap();
+            let read = JsonConverter::with_schemas().read(&json).unwrap();
+            let text = field_text(read.schema.as_deref(), &read.value).unwrap();
+            assert_eq!(&*text, expected.as_bytes());
+        }
     }
 }

@@ -126,7 +126,8 @@ impl Format {
     pub fn encoder(&self, schema: Option<&Arc<Schema>>) -> Result<Encoder, ConnectError> {
         Ok(match &self.kind {
             Kind::Json { has_numeric_decimals, gzip } => {
-                let converter = JsonConverter::without_schemas(*has_numeric_decimals);
+                let converter =
+                    JsonConverter::without_schemas(*has_numeric_decimals).embedding_undeclared();
                 Encoder::Json(Box::new(converter.keeping_nulls(self.keeps_nulls)), *gzip)
             }
             Kind::Bytes { separator, gzip } => Encoder::Bytes(separator.clone(), *gzip),

@@ -124,7 +124,11 @@ impl View {
     fn fits(&self, record: &ConnectRecord) -> bool {
         match (&self.schema, schema_of(self.part, record)) {
             // Most records share the same schema instance.
-            (Some(own), Some(other)) => Arc::ptr_eq(own, other) || own == other,
+            (Some(own), Some(other)) => {
+                Arc::ptr_eq(own, other)
+                    || own == other
+                    || (matches!(self.encoder, Encoder::Json(..)) && declare_the_same(own, other))
+            }
             (own, other) => own.is_none() && other.is_none(),
         }
     }
@@ -143,6 +147,22 @@ impl View {
         let fields = Struct { schema: Arc::clone(envelope), values: vec![part.into_owned().value] };
         self.encoder.encode(&SchemaAndValue::new(Arc::clone(envelope), Value::Struct(fields)))
     }
+}
+
+/// Returns true if two schemas have the same structure apart from their undeclared properties.
+fn declare_the_same(one: &Schema, other: &Schema) -> bool {
+    fn declared(schema: &Schema) -> impl Iterator<Item = &Field> {
+        schema.fields.iter().filter(|field| !field.schema.is_undeclared())
+    }
+    fn nested(schema: &Schema) -> impl Iterator<Item = &Arc<Schema>> {
+        declared(schema).map(|field| &field.schema).chain(&schema.key).chain(&schema.element)
+    }
+    (one.kind, one.optional, &one.name, one.version, &one.parameters)
+        == (other.kind, other.optional, &other.name, other.version, &other.parameters)
+        && declared(one).map(|field| &field.name).eq(declared(other).map(|field| &field.name))
+        && nested(one)
+            .zip(nested(other))
+            .all(|(one, other)| Arc::ptr_eq(one, other) || declare_the_same(one, other))
 }
 
 fn schema_of(part: Part, record: &ConnectRecord) -> Option<&Arc<Schema>> {

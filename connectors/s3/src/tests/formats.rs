@@ -33,6 +33,22 @@ async fn keys_and_headers_are_stored_with_values_and_tombstones_separately() {
 }
 
 #[tokio::test]
+async fn undeclared_properties_are_stored_as_they_were_in_one_json_file() {
+    let mut sink = Sink::new("");
+    let with = |(name, json): (&str, &str)| {
+        let parameters = vec![(ottla_connect_api::data::UNDECLARED.to_owned(), "true".to_owned())];
+        let property = Schema { parameters, ..Schema::optional(SchemaType::String) };
+        let schema = Arc::new(Schema::structure(vec![Field::new(name, property)]));
+        let values = vec![Value::String(json.to_owned())];
+        let row = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+        ConnectRecord { value: SchemaAndValue::new(schema, row), ..record(0, 1, "a") }
+    };
+    assert!(sink.put([("a", "\"x\""), ("b", "[1]"), ("c", "2")].map(with)).await.is_empty());
+    let text = sink.text(&format!("{STEM}.json")).await;
+    assert_eq!(text, "{\"a\":\"x\"}\n{\"b\":[1]}\n{\"c\":2}\n");
+}
+
+#[tokio::test]
 async fn null_values_are_rejected_or_ignored() {
     let dlq_settings = "errors.tolerance=all errors.deadletterqueue.topic.name=dead";
     for (behavior, more, rejected) in
