@@ -41,8 +41,8 @@ const SCHEMAS_MAX: usize = 1000;
 pub enum RecordEffect {
     /// A row with a value for each current column.
     Row(Vec<Value>),
-    /// The row for a record that cannot be decoded, which contains the error.
-    Bad(Vec<Value>),
+    /// The row for a record that cannot be decoded, and the error if it is safe to log.
+    Bad(Vec<Value>, Option<String>),
     /// Deletes the row with the record's key.
     Deletion,
     /// Deletes all earlier rows.
@@ -118,8 +118,9 @@ impl RowConverter {
             ));
         }
         self.decode(record).unwrap_or_else(|error| {
+            let reason = (!error.may_quote_value()).then(|| error.to_string());
             let error = Value::Struct(vec![Value::String(error.to_string()), bytes()]);
-            RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)))
+            RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)), reason)
         })
     }
 

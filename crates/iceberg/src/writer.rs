@@ -350,10 +350,10 @@ impl Writer {
             }
             RecordEffect::Row(_) if is_truncated => {}
             RecordEffect::Row(row) => self.push(&row, record).await?,
-            RecordEffect::Bad(row) => {
+            RecordEffect::Bad(row, reason) => {
                 let error = "cannot be decoded; see the column kafka_error";
-                // The decoder's reason can quote the value, so it is stored only in the table.
-                let reason = format!("the record at offset {} {error}", record.offset);
+                let reason = reason
+                    .unwrap_or_else(|| format!("the record at offset {} {error}", record.offset));
                 self.record_bad_record(record.partition, record.offset, error, reason);
                 self.push(&row, record).await?;
             }

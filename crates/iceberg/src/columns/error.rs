@@ -67,6 +67,15 @@ pub enum RowError {
 }
 
 impl RowError {
+    /// Returns whether the message can contain a part of the record's value.
+    pub fn may_quote_value(&self) -> bool {
+        match self {
+            Self::InSchema { source, .. } => source.may_quote_value(),
+            Self::NoSchemaId | Self::Lookup(_) | Self::Schema(_) | Self::TooLarge(_) => false,
+            _ => true,
+        }
+    }
+
     pub fn in_field(self, name: &str) -> Self {
         Self::InField { name: name.to_owned(), source: Box::new(self) }
     }

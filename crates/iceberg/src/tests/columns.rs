@@ -452,7 +452,9 @@ fn records_that_expand_excessively_are_bad_records() {
     let protobuf = fixture.register(SchemaType::Protobuf, &protobuf);
     fixture.send_parts(&[&avro, &longs(&[50_000]), &[0; 50_001]]);
     fixture.send_parts(&[&protobuf, &[0], &[8, 0].repeat(50_000)]);
-    assert_eq!(fixture.writer.bad_records(), (2, Some(format!("schema 2: {TOO_LARGE}").as_str())));
+    assert_eq!(fixture.writer.bad_records().0, 2);
+    fixture.commit();
+    assert_eq!(fixture.rows()[1]["kafka_error"]["reason"], format!("schema 2: {TOO_LARGE}"));
 }
 
 #[test]
