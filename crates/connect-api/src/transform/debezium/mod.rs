@@ -163,7 +163,8 @@ mod tests {
             assert!(!shown(&*qualified, event.clone()).unwrap().contains("xyzzy"));
             let transform = create(&class, &[(setting, "note")]).unwrap();
             for (document, fails) in [(r#"{"note":1}"#, true), (r#"{"a":"note"}"#, false)] {
-                let text = crate::json::Json::object([("after", document.into())]);
+                let source = ("source", crate::json::Json::Object(Vec::new()));
+                let text = crate::json::Json::object([("after", document.into()), source]);
                 let record = ConnectRecord::new("t", json.read(&text).unwrap());
                 assert_eq!(transform.apply(record).is_err(), fails, "{document}");
             }
