@@ -6,6 +6,9 @@ use bytes::Bytes;
 
 use super::{Gtid, GtidSet, Query, Rows, TableMap};
 
+/// `LOG_EVENT_THREAD_SPECIFIC_F`
+const THREAD_SPECIFIC: u16 = 1 << 2;
+
 /// A binlog event.
 #[derive(Clone, Debug)]
 pub struct Event {
@@ -34,6 +37,12 @@ impl Header {
     /// heartbeat.
     pub fn position(&self) -> Option<u32> {
         self.next_position.checked_sub(self.size)
+    }
+
+    /// Returns true if the statement may have used a temporary table. The servers also set this
+    /// flag for some statements that have not.
+    pub fn is_thread_specific(&self) -> bool {
+        self.flags & THREAD_SPECIFIC != 0
     }
 }
 

@@ -142,9 +142,10 @@ impl Catalog {
         let mut changes = Vec::new();
         if let Ok([Clause::UnloggedRows(operation)]) = clauses.as_deref()
             && let Some(other) = operation.other_table.as_ref()
+            && operation.fills_other_table()
         {
-            // The other table receives the rows of a partition.
-            let lineage = self.lineage_of_copy(other, name);
+            let mut lineage = self.lineage_of_copy(other, name);
+            lineage.receive_rows(&self.folded(name), &self.lineage(name));
             if operation.creates_other_table {
                 let definition = self.table(name).cloned();
                 return vec![self.change("CREATE", other, None, definition, lineage, ddl.into())];
@@ -249,6 +250,8 @@ impl Catalog {
         if let Some(previous) = &change.previous {
             self.remove(self.folded(previous));
             self.lineages.mark_renamed(self.folded(previous));
+        } else {
+            self.lineages.end_swaps();
         }
         let name = self.folded(&change.name);
         // `DROP TABLE IF EXISTS` can name a table that has never existed.

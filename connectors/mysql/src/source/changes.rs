@@ -406,6 +406,10 @@ impl Reader {
         if origin.transaction.is_excluded || !self.config.captures(&name, &self.catalog) {
             return Ok(());
         }
+        if origin.header.is_thread_specific() {
+            self.follow_uncertain_truncation(&name);
+            return Ok(());
+        }
         let source = origin.transaction.source(origin.header, None);
         if self.config.cdc.truncates_by_deletes {
             self.remove_rows(&name, Scope::All, &source);

@@ -17,8 +17,53 @@ pub enum Effect {
     Reduced,
     /// Any row may be removed, added or changed.
     Replaced,
-    /// The rows remain, and the columns with these names get new values.
-    Altered(Vec<String>),
+    /// The rows remain, and events have new values under these column names.
+    Altered(Vec<(String, ColumnChange)>),
+}
+
+/// The reason why a column has new values.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ColumnChange {
+    /// They are the values of the column with this former name.
+    Renamed(String),
+    /// Integers may have become other integers.
+    Renumbered,
+    /// They are new, or may have any other value or representation.
+    Rewritten,
+}
+
+/// A change to the record keys of a table's rows, from the mildest to the most severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyChange {
+    /// Every key keeps its values.
+    Kept,
+    /// Some keys may have new values, which no sink can take for the old ones.
+    Renumbered,
+    /// A sink may give the old and the new key of a row the same identity, as it may with `1.5` and
+    /// `1.50`, or with strings that differ in trailing spaces.
+    Redefined,
+}
+
+impl Effect {
+    /// Returns the change to the column with this new name.
+    pub fn on_column(&self, column: &str) -> Option<&ColumnChange> {
+        let Effect::Altered(changes) = self else { return None };
+        changes.iter().find(|(name, _)| name == column).map(|(_, change)| change)
+    }
+
+    /// Returns the change to the key, given its columns before and after the statement.
+    pub fn on_key(&self, old: &[&str], new: &[&str]) -> KeyChange {
+        if old.len() != new.len() {
+            return KeyChange::Redefined;
+        }
+        let changes = old.iter().zip(new).map(|(old, new)| match self.on_column(new) {
+            None if old == new => KeyChange::Kept,
+            Some(ColumnChange::Renamed(former)) if is_same(former, old) => KeyChange::Kept,
+            Some(ColumnChange::Renumbered) if old == new => KeyChange::Renumbered,
+            _ => KeyChange::Redefined,
+        });
+        changes.max().unwrap_or(KeyChange::Kept)
+    }
 }
 
 /// Returns the effects of a statement that has not been applied to the catalog yet.
@@ -64,8 +109,7 @@ pub fn of(statement: &Statement, catalog: &Catalog) -> Vec<(TableName, Effect)> 
 
 fn of_partitions(name: &TableName, operation: &UnloggedRows) -> Vec<(TableName, Effect)> {
     let own = if operation.adds_rows { Effect::Replaced } else { Effect::Reduced };
-    let keeps_other_table = operation.creates_other_table || operation.partition.is_some();
-    let other = if keeps_other_table { Effect::Replaced } else { Effect::Emptied };
+    let other = if operation.fills_other_table() { Effect::Replaced } else { Effect::Emptied };
     let other = operation.other_table.clone().map(|table| (table, other));
     std::iter::once((name.clone(), own)).chain(other).collect()
 }
@@ -84,6 +128,11 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
     let coerces = has(|clause| matches!(clause, Clause::Coercion { .. }));
     let old = catalog.table(name).cloned().unwrap_or_default();
     let former_columns = catalog.lineage(name).former_columns;
+    // A copy has other values under a name that another column has given up.
+    let renamed = |from: &str, to: &str| match old.column(to) {
+        Some(other) if !other.is(from) => ColumnChange::Rewritten,
+        _ => ColumnChange::Renamed(from.to_owned()),
+    };
     let mut changed = Vec::new();
     for clause in clauses {
         match clause {
@@ -97,24 +146,31 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
                     || old.column(&column.name).is_some()
                     || former_columns.iter().any(|former| column.is(former)) =>
             {
-                changed.push(column.name.clone());
+                changed.push((column.name.clone(), ColumnChange::Rewritten));
             }
-            Clause::Rename { name, to } if name != to => changed.push(to.clone()),
+            Clause::Rename { name, to } if name != to => {
+                changed.push((to.clone(), renamed(name, to)));
+            }
             Clause::Change { name, declared: declared @ DeclaredColumn { column, .. }, .. } => {
-                let is_changed = |old: &Column| {
-                    let charset = column.charset.as_deref();
-                    old.name != column.name
-                        || declared.is_generated
-                        || !keeps_values(old, column, coerces)
-                        || charset.is_some_and(|charset| !keeps_text(old, charset, coerces))
+                let Some(old) = old.column(name) else { continue };
+                let charset = column.charset.as_deref();
+                let is_kept = !declared.is_generated
+                    && keeps_values(old, column, coerces)
+                    && charset.is_none_or(|charset| keeps_text(old, charset, coerces));
+                let is_integer = |column: &Column| matches!(column.data_type, DataType::Integer(_));
+                let change = match (is_kept, old.name == column.name) {
+                    (true, true) => continue,
+                    (true, false) => renamed(name, &column.name),
+                    (false, true) if is_integer(old) && is_integer(column) => {
+                        ColumnChange::Renumbered
+                    }
+                    (false, _) => ColumnChange::Rewritten,
                 };
-                if old.column(name).is_some_and(is_changed) {
-                    changed.push(column.name.clone());
-                }
+                changed.push((column.name.clone(), change));
             }
             Clause::Charset { name, converts: true } => {
                 let lossy = old.columns.iter().filter(|old| !keeps_text(old, name, coerces));
-                changed.extend(lossy.map(|column| column.name.clone()));
+                changed.extend(lossy.map(|column| (column.name.clone(), ColumnChange::Rewritten)));
             }
             _ => {}
         }
@@ -185,8 +241,7 @@ mod tests {
     use super::super::ddl::Dialect;
     use super::*;
 
-    /// Describes the effects of the last statement.
-    fn effects(statements: &str, coerces: bool) -> String {
+    fn last_effects(statements: &str, coerces: bool) -> Vec<(TableName, Effect)> {
         let create = "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(9), b DECIMAL(6, 2), \
                       c DATETIME(3), d ENUM('x', 'y'), e TIMESTAMP NULL) CHARSET latin1";
         let dialect = Dialect { coerces, ..Dialect::default() };
@@ -197,8 +252,14 @@ mod tests {
             last = of(&statement, &catalog);
             catalog.apply(statement, sql);
         }
+        last
+    }
+
+    /// Describes the effects of the last statement.
+    fn effects(statements: &str, coerces: bool) -> String {
+        let last = last_effects(statements, coerces);
         let describe = |(name, effect): (TableName, Effect)| match effect {
-            Effect::Altered(columns) => columns.concat(),
+            Effect::Altered(columns) => columns.into_iter().map(|(name, _)| name).collect(),
             effect => format!("{} {effect:?}", name.table),
         };
         last.into_iter().map(describe).collect::<Vec<_>>().join(", ")
@@ -226,6 +287,26 @@ mod tests {
             ("ALTER IGNORE TABLE t ADD UNIQUE (a)", "t Replaced"),
         ] {
             assert_eq!(effects(statements, false), expected, "{statements}");
+        }
+    }
+
+    #[test]
+    fn renamed_and_renumbered_keys_are_not_redefined() {
+        use KeyChange::{Kept, Redefined, Renumbered};
+        for (clauses, old, new, expected) in [
+            ("RENAME COLUMN ID TO k", "id", "k", Kept),
+            ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", Kept),
+            ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", Renumbered),
+            ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", Redefined),
+            ("CHANGE id k CHAR(9)", "id", "k", Redefined),
+            ("RENAME COLUMN id TO a, RENAME COLUMN a TO id", "id a", "a id", Redefined),
+            ("RENAME COLUMN a TO k, DROP PRIMARY KEY, ADD PRIMARY KEY (k)", "id", "k", Redefined),
+            ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)", "id", "id a", Redefined),
+            ("MODIFY c DATETIME(6)", "c", "c", Redefined),
+        ] {
+            let effects = last_effects(&format!("ALTER TABLE t {clauses}"), false);
+            let [old, new] = [old, new].map(|key| key.split(' ').collect::<Vec<_>>());
+            assert_eq!(effects[0].1.on_key(&old, &new), expected, "{clauses}");
         }
     }
 

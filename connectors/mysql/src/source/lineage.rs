@@ -22,8 +22,8 @@ const FORMER_NAMES_MAX: usize = 32;
 pub struct Lineage {
     /// The names that column filters and masks also match.
     pub aliases: Aliases,
-    /// The table's own former names, which `table.exclude.list` also matches. A table that replaces
-    /// another has the former names of that table instead.
+    /// The names under which the table's rows were stored, which `table.exclude.list` also matches.
+    /// A table that is swapped in for another has the former names of that table instead.
     pub former_names: Vec<String>,
     /// The names of the columns that were dropped or renamed, which a sink's table still has.
     pub former_columns: Vec<String>,
@@ -36,6 +36,21 @@ impl Lineage {
         self.former_columns.retain(|name| new.column(name).is_none());
         let excess = self.former_columns.len().saturating_sub(FORMER_NAMES_MAX);
         self.former_columns.drain(..excess);
+    }
+
+    /// Records that the table has received the rows of a table with this name and lineage.
+    pub fn receive_rows(&mut self, name: &TableName, origin: &Lineage) {
+        self.add_former_names(&origin.former_names);
+        self.add_former_names(&[name.to_string()]);
+    }
+
+    fn add_former_names(&mut self, names: &[String]) {
+        for name in names {
+            if !self.former_names.contains(name) {
+                self.former_names.truncate(FORMER_NAMES_MAX - 1);
+                self.former_names.push(name.clone());
+            }
+        }
     }
 
     /// Serializes the lineage, unless it is empty.
@@ -65,13 +80,20 @@ pub struct Lineages {
     vacated: VecDeque<TableName>,
     /// The vacated names whose table was renamed rather than dropped.
     renamed: BTreeSet<TableName>,
+    /// The names that were vacated by renames since the last other change to a table.
+    swapped_out: BTreeSet<TableName>,
 }
 
 impl Lineages {
     /// Returns a table's lineage, which includes the table that its name marks it as a copy of.
     pub fn of(&self, name: &TableName) -> Lineage {
         let mut lineage = self.by_name.get(name).cloned().unwrap_or_default();
-        originals(name).for_each(|original| self.descend(&mut lineage, &original));
+        for original in originals(name) {
+            self.descend(&mut lineage, &original);
+            if let Some(known) = self.by_name.get(&original) {
+                lineage.add_former_names(&known.former_names);
+            }
+        }
         lineage
     }
 
@@ -87,23 +109,37 @@ impl Lineages {
         if originals(from).all(|original| original != *to) {
             lineage.aliases.add_table(&from.database, &from.table);
         }
+        if self.swapped_out.contains(to) {
+            lineage.former_names.clear();
+        } else {
+            lineage.add_former_names(&[from.to_string()]);
+        }
         if let Some(replaced) = self.by_name.get(to) {
             lineage.aliases.inherit(&replaced.aliases);
-            lineage.former_names.clone_from(&replaced.former_names);
-        } else {
-            lineage.former_names.truncate(FORMER_NAMES_MAX - 1);
-            lineage.former_names.push(from.to_string());
+            lineage.add_former_names(&replaced.former_names);
         }
         lineage
     }
 
+    /// Returns true if the name has or had a table.
+    pub fn contains(&self, name: &TableName) -> bool {
+        self.by_name.contains_key(name)
+    }
+
     pub fn set(&mut self, name: TableName, lineage: Lineage) {
         self.renamed.remove(&name);
+        self.swapped_out.remove(&name);
         self.by_name.insert(name, lineage);
     }
 
     pub fn mark_renamed(&mut self, name: TableName) {
+        self.swapped_out.insert(name.clone());
         self.renamed.insert(name);
+    }
+
+    /// Records a change other than a rename, after which no rename completes an earlier swap.
+    pub fn end_swaps(&mut self) {
+        self.swapped_out.clear();
     }
 
     pub fn was_renamed(&self, name: &TableName) -> bool {
@@ -119,6 +155,7 @@ impl Lineages {
         {
             self.by_name.remove(&oldest);
             self.renamed.remove(&oldest);
+            self.swapped_out.remove(&oldest);
         }
     }
 
@@ -209,11 +246,28 @@ mod tests {
     }
 
     #[test]
-    fn an_excluded_table_stays_excluded_unless_it_replaces_a_captured_table() {
+    fn an_excluded_table_stays_excluded_unless_it_is_swapped_with_a_captured_table() {
+        let after = |statements| format!("CREATE TABLE a (id INT); {statements}");
+        let exchange = "ALTER TABLE users EXCHANGE PARTITION p WITH TABLE a";
+        for (statements, is_captured) in [
+            ("DROP TABLE a; RENAME TABLE users TO a", false),
+            ("RENAME TABLE a TO b; DROP TABLE b; RENAME TABLE users TO a", false),
+            ("RENAME TABLE a TO b; RENAME TABLE users TO a", true),
+            ("RENAME TABLE a TO b, users TO a, b TO users", true),
+            (exchange, false),
+            ("RENAME TABLE users TO b; ALTER TABLE b EXCHANGE PARTITION p WITH TABLE a", false),
+            ("DROP TABLE a; ALTER TABLE users CONVERT PARTITION p TO TABLE a", false),
+            ("ALTER TABLE users CONVERT TABLE a TO PARTITION p; CREATE TABLE a (id INT)", true),
+            ("ALTER TABLE a EXCHANGE PARTITION p WITH TABLE users", true),
+        ] {
+            let columns = published(("table.exclude.list", "d.users"), &after(statements), "a");
+            assert_eq!(columns.is_some(), is_captured, "{statements}");
+        }
         for (excluded, statements, table, is_captured) in [
             ("d.users", "RENAME TABLE users TO a, a TO b", "b", false),
             ("d.users", "CREATE TABLE _users_new (id INT)", "_users_new", false),
             ("d.users", "DROP TABLE IF EXISTS a; RENAME TABLE users TO a", "a", false),
+            ("d.users", "RENAME TABLE users TO a; CREATE TABLE _a_gho LIKE a", "_a_gho", false),
             ("d.users", "CREATE TABLE a LIKE users", "a", true),
             ("d.users", "CREATE TABLE a (id INT); RENAME TABLE a TO b, users TO a", "a", true),
             ("d.u.*", "RENAME TABLE users TO a", "a", true),

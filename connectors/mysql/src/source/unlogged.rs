@@ -14,7 +14,7 @@ use super::catalog::to_sql;
 use super::config::SourceConfig;
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
-use super::effects::{self, Effect};
+use super::effects::{self, Effect, KeyChange};
 use super::events::{Source, Table};
 use super::reader::Reader;
 use super::{chunks, server};
@@ -26,6 +26,8 @@ pub struct Affected {
     effect: Effect,
     /// The table's events before the statement.
     former: Option<Table>,
+    /// Whether the name has had a table whose rows were published.
+    was_captured: bool,
 }
 
 impl Reader {
@@ -40,13 +42,17 @@ impl Reader {
         self.check_partitions(statement).await?;
         let mut effects = effects::of(statement, &self.catalog);
         effects.retain(|(name, _)| self.config.has_table(name));
-        let affected = |(name, effect)| Affected { former: self.captured(&name), name, effect };
+        let affected = |(name, effect)| {
+            let was_captured =
+                self.catalog.lineages.contains(&name) && self.config.captures(&name, &self.catalog);
+            Affected { former: self.captured(&name), was_captured, name, effect }
+        };
         Ok(effects.into_iter().map(affected).collect())
     }
 
     /// Requests the deletes or the snapshot for a table, once the statement has been applied.
     pub(super) fn follow(&mut self, affected: Affected, source: &Source<'_>) {
-        let Affected { name, effect, former } = affected;
+        let Affected { name, effect, former, was_captured } = affected;
         self.invalidate_chunk(&name);
         if effect == Effect::Emptied {
             return match former {
@@ -54,33 +60,59 @@ impl Reader {
                 None => self.remove_rows(&name, Scope::All, source),
             };
         }
+        if was_captured && !self.config.captures(&name, &self.catalog) {
+            let message = format!(
+                "table {name} is no longer captured, because it has received the rows of an \
+                 excluded table; hint: to capture it, write that table's name in \
+                 table.exclude.list as a pattern, such as DATABASE[.]TABLE"
+            );
+            self.report_skipped(&format!("excluded rows in {name}"), &message);
+        }
         if !self.may_refresh(&name) {
             return;
         }
         let current = self.captured(&name);
-        let changed = if let Effect::Altered(columns) = &effect { &columns[..] } else { &[] };
-        let is_changed = |column: &str| changed.iter().any(|name| name == column);
-        let old_key = former.as_ref().map(|table| table.events.key_columns());
         let new_key = current.as_ref().map(|table| table.events.key_columns()).unwrap_or_default();
-        let is_rekeyed = old_key.as_ref().is_some_and(|old_key| *old_key != new_key)
-            || new_key.iter().any(|column| is_changed(column));
         let is_readable = self.catalog.table(&name).is_some_and(|table| chunks::can_order(table));
+        let former = former.filter(|_| is_readable);
+        let old_key = former.as_ref().map(|table| table.events.key_columns());
+        let key_change = old_key.as_ref().map(|old_key| effect.on_key(old_key, &new_key));
         let mut columns = current.iter().flat_map(|table| &table.columns);
-        let refresh = match (&effect, &former) {
-            // A sink may give the old and the new key of a row the same identity, so the deletes
-            // must precede the rows.
-            (_, Some(former)) if is_rekeyed && is_readable => {
-                if !former.events.key_columns().is_empty() {
+        let refresh = match (&effect, key_change) {
+            // The deletes must precede the rows, so there are none unless rows can follow.
+            (_, Some(KeyChange::Redefined)) => {
+                if let (Some(former), Some(_)) = (&former, &current)
+                    && !former.events.key_columns().is_empty()
+                {
                     self.add_removal(former, Scope::All, source);
                 }
                 Refresh::Add
             }
-            (Effect::Replaced, _) => Refresh::Replace,
+            (Effect::Replaced, _) | (_, Some(KeyChange::Renumbered)) => Refresh::Replace,
             (Effect::Reduced, _) if self.config.cdc.derives_deletes => Refresh::Replace,
-            _ if columns.any(|column| is_changed(&column.name)) => Refresh::Add,
+            _ if columns.any(|column| effect.on_column(&column.name).is_some()) => Refresh::Add,
             _ => return,
         };
         self.signals.refresh(&name.to_string(), refresh, None);
+    }
+
+    /// Follows a truncation that may have applied to a temporary table with a captured table's name.
+    /// Only the captured table's current rows show which of the two it was.
+    pub(super) fn follow_uncertain_truncation(&mut self, name: &TableName) {
+        let cdc = &self.config.cdc;
+        let is_ignored = !cdc.truncates_by_deletes && cdc.skips(Operation::Truncate);
+        if is_ignored || self.catalog.table(name).is_none() {
+            return;
+        }
+        if cdc.derives_deletes && self.may_refresh(name) {
+            self.signals.refresh(&name.to_string(), Refresh::Replace, None);
+        } else {
+            let message = format!(
+                "a session truncated either table {name} or a temporary table with that name, and \
+                 the settings rule out a snapshot that deletes rows, so the topic keeps them"
+            );
+            self.report_skipped(&format!("unlogged rows of {name}"), &message);
+        }
     }
 
     /// Requests snapshots of the tables and columns that the filters did not select when the offset

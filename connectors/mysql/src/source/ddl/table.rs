@@ -87,6 +87,13 @@ pub struct UnloggedRows {
     pub partition: Option<String>,
 }
 
+impl UnloggedRows {
+    /// Returns true if the other table receives the rows of a partition.
+    pub fn fills_other_table(&self) -> bool {
+        self.creates_other_table || self.partition.is_some()
+    }
+}
+
 /// A unique index as declared in a statement.
 #[derive(Clone, Debug)]
 pub struct DeclaredKey {

@@ -66,6 +66,29 @@ impl Pipeline {
         self.events.until(&self.worker, |events| copy(events, table) == rows).await;
     }
 
+    /// Checks that the statements that leave a row in its table do not delete it from the topic.
+    async fn assert_remaining_rows_get_no_deletes(&mut self) {
+        self.database.sql(
+            "CREATE TABLE kept (id INT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
+             SET binlog_format = STATEMENT;
+             CREATE TEMPORARY TABLE kept (id INT); TRUNCATE kept; DROP TEMPORARY TABLE kept",
+        );
+        // This gives row 0 a new key.
+        self.database.sql("ALTER TABLE kept MODIFY id BIGINT AUTO_INCREMENT");
+        self.assert_copied("kept").await;
+        self.database.sql("ALTER TABLE kept RENAME COLUMN id TO k");
+        let keys = |events: &Events, operation: &str| -> Vec<String> {
+            let matching = events.all.iter().filter(|event| {
+                at(event, "topic").as_str() == Some("srv.inventory.kept")
+                    && at(event, "value.payload.op").as_str() == Some(operation)
+            });
+            matching.map(|event| at(event, "key.payload").to_string()).collect()
+        };
+        let is_resent = |events: &Events| keys(events, "r").iter().any(|key| key == r#"{"k":5}"#);
+        self.events.until(&self.worker, is_resent).await;
+        assert_eq!(keys(&self.events, "d"), [r#"{"id":0}"#]);
+    }
+
     /// Waits until the stored offset is past all changes, and has no pending snapshot.
     fn settle(&self) {
         self.database.sql("FLUSH BINARY LOGS; UPDATE marker SET n = n + 1");
@@ -118,6 +141,7 @@ async fn topics_follow_their_tables(database: Database) {
         pipeline.database.sql(statements);
         pipeline.assert_copied(table).await;
     }
+    pipeline.assert_remaining_rows_get_no_deletes().await;
 
     // The connector reads these statements when their table is already gone.
     pipeline.stop();
