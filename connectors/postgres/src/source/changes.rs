@@ -533,9 +533,6 @@ impl Reader {
             // The topic has both the rows from before the truncation and the snapshot's rows.
             self.refresh(&(schema.clone(), name.clone()), Refresh::Replace, None, false);
         }
-        if operation == Operation::Truncate {
-            self.track_truncated(&(schema.clone(), name.clone()), relation);
-        }
         let is_wanted = |table: &Table| {
             is_removal
                 || !self.config.cdc.skips(operation)

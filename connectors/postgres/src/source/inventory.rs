@@ -39,14 +39,10 @@ struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Part {
-    /// The file's number, or [`TRUNCATED`].
     file: u32,
     /// The transaction that attached the partition.
     link: u32,
 }
-
-/// Stands for a file that a streamed truncation has replaced.
-const TRUNCATED: u32 = 0;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
@@ -80,8 +76,8 @@ pub struct Difference {
     pub change: Option<Change>,
     /// The partitions that may have brought rows with them.
     pub attached: Vec<u32>,
-    /// The table or the partitions that have a new file, which the stream has not explained. The
-    /// cause is `VACUUM FULL`, `SET LOGGED`, or the truncation of a partition under its root's name.
+    /// The table or the partitions that have a new file, after `VACUUM FULL`, `SET LOGGED` or a
+    /// truncation. The stream does not report the truncation of a partition under its root's name.
     pub refiled: Vec<u32>,
 }
 
@@ -158,13 +154,6 @@ impl Inventory {
         self.tables
             .insert(name.clone(), Entry { id, state: State::Announced, names, ..Entry::default() });
         true
-    }
-
-    /// Notes a streamed truncation of a table without partitions. Returns true if it is the first
-    /// since the last comparison.
-    pub fn truncate(&mut self, name: &TableName, id: u32) -> bool {
-        let part = self.tables.get_mut(name).and_then(|entry| entry.files.get_mut(&id));
-        part.is_some_and(|part| std::mem::replace(&mut part.file, TRUNCATED) != TRUNCATED)
     }
 
     /// Returns the ID of the table with this name.
@@ -330,9 +319,9 @@ impl Reading<'_> {
                     return Some(Change::Replaced);
                 }
                 Some(known) if known.file == *file => {}
-                Some(known) => {
+                Some(_) => {
                     is_rewritten = true;
-                    difference.refiled.extend((known.file != TRUNCATED).then_some(*id));
+                    difference.refiled.push(*id);
                 }
                 None if !is_created_in_place() => difference.attached.push(*id),
                 None => difference.refiled.extend((file != id).then_some(*id)),

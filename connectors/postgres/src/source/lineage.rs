@@ -251,7 +251,9 @@ impl Lineage {
         let mut names = self.history.get(&table.id).cloned().unwrap_or_default();
         let mut relatives = self.relations.with_ancestors(table);
         let is_new = self.first_id.is_some_and(|first| table.id > first) && !table.is_partition;
-        for (id, history) in self.history.iter().filter(|(id, _)| **id != table.id) {
+        let may_have_origin = is_new || !table.has_first_name;
+        let others = self.history.iter().take_while(|_| may_have_origin);
+        for (id, history) in others.filter(|(id, _)| **id != table.id) {
             let other = self.relations.get(*id);
             relatives.extend(other.filter(|other| is_new && is_copy(table, other)));
             // The history of a partition also has the names of its ancestors.

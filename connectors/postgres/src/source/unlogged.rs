@@ -171,12 +171,6 @@ impl Reader {
         self.save_tracking(false);
     }
 
-    /// Notes a truncation that the stream has delivered.
-    pub(super) fn track_truncated(&mut self, name: &TableName, id: u32) {
-        let is_new = self.tracking.inventory.as_mut().is_some_and(|all| all.truncate(name, id));
-        self.save_tracking(is_new);
-    }
-
     /// Emits the deletes and queues the snapshots that an observation calls for.
     pub(super) async fn follow(
         &mut self,
@@ -409,11 +403,13 @@ impl Storage<'_> {
         Ok(self.value(&sql).await?.is_some_and(|has_kept| has_kept == "t"))
     }
 
-    /// Returns true if the transaction that gave the table its file has also written its rows, but
-    /// altered no column. `SET LOGGED` does that, whereas `VACUUM FULL` keeps the rows' writers.
+    /// Returns true if the transaction that gave the table its file had written its rows by then, but
+    /// altered no column. `SET LOGGED` does that. `VACUUM FULL` keeps the rows' writers, and the rows
+    /// after a truncation come from later commands.
     async fn was_unlogged(&mut self) -> Result<bool, PgError> {
         let sql = format!(
-            "SELECT EXISTS (SELECT FROM (SELECT xmin AS writer {} LIMIT {SAMPLE_ROWS}) sample WHERE writer = c.xmin) \
+            "SELECT EXISTS (SELECT FROM (SELECT xmin AS writer, cmin AS command {} LIMIT {SAMPLE_ROWS}) sample \
+                 WHERE writer = c.xmin AND command::text::bigint <= c.cmin::text::bigint) \
                AND NOT EXISTS (SELECT FROM pg_attribute a WHERE attrelid = c.oid AND a.xmin = c.xmin) \
              FROM pg_class c WHERE c.oid = {}",
             self.rows_of(self.table, None),

@@ -136,7 +136,8 @@ fn topics_follow_truncations_migrations_and_partitions() {
         ("t", "ALTER TABLE t ALTER n TYPE int USING n * 100"),
         ("t", "ALTER TABLE t ADD added int NOT NULL DEFAULT 7; ALTER TABLE t ALTER added DROP DEFAULT"),
         ("t", "ALTER TABLE t RENAME n TO renamed"),
-        ("t", "ALTER TABLE t SET UNLOGGED; INSERT INTO t VALUES (10, 10, NULL, 1); ALTER TABLE t SET LOGGED"),
+        ("t", "TRUNCATE t; ALTER TABLE t SET UNLOGGED; INSERT INTO t SELECT i, i, NULL, 1 FROM generate_series(5, 8) i;
+            ALTER TABLE t SET LOGGED"),
         (
             "t",
             "CREATE TABLE shadow (LIKE t INCLUDING ALL); INSERT INTO shadow SELECT * FROM t WHERE id > 6;
