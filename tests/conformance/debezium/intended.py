@@ -11,6 +11,7 @@ import mysql_tables
 from cases import MARKERS
 from databases import Postgres18
 from differences import ABSENT, Difference
+from records import Event
 from replay import is_placeholder
 from rules import Rule, rule
 
@@ -33,6 +34,11 @@ def decode_binary(d: Difference, text: str) -> bytes:
 
 
 # Both sources
+
+
+def is_automatic_snapshot(event: Event) -> bool:
+    """After a column is added, renamed or converted, Debezium's copy keeps the old values. Ottla reads the rows again."""
+    return event.operation == "r" and event.value["payload"]["source"]["snapshot"] == "incremental"
 
 
 @rule(SOURCES, "value/ts_.s")
@@ -212,9 +218,17 @@ def generated_columns(d: Difference) -> bool:
 
 
 @rule(POSTGRES_SOURCE, "value/after/COLUMN", r"text|jsonb|bytea|integer\[\]")
-def large_values_of_new_keys(d: Difference) -> bool:
-    """When a row's identity changes, Ottla reads unchanged large values from the table, because no earlier event has the new one."""
-    return has_new_identity(d) and (is_placeholder(d.debezium) or d.column in d.case.masked)
+def unchanged_large_values(d: Difference) -> bool:
+    """Debezium's placeholder replaces an unchanged large value in a compacted topic. Ottla reads the value from the table."""
+    is_update = d.operation == "u" or has_new_identity(d)
+    return is_update and (is_placeholder(d.debezium) or (d.column in d.case.masked and d.table.replica_identity != "FULL"))
+
+
+@rule(POSTGRES_SOURCE, "value(_schema)?/(before|after)/(derived|@order)")
+def stored_generated_columns(d: Difference) -> bool:
+    """Debezium's changes lack stored generated columns, although PostgreSQL 18 can publish them."""
+    is_published = d.case.server is Postgres18 and not d.case.is_reader
+    return is_published and (d.debezium == ABSENT or d.debezium == [name for name in d.ottla if name != "derived"])
 
 
 @rule(POSTGRES_SOURCE, "value/after/COLUMN", "text")

@@ -58,6 +58,7 @@ def check_events(scenario: Scenario, report: Report) -> None:
     for name in case.required_failures():
         report.fail(f"Ottla's task is running despite {name}")
     ottla, debezium = (capture.finish() for capture in scenario.captures)
+    ottla = {topic: [event for event in events if not intended.is_automatic_snapshot(event)] for topic, events in ottla.items()}
     report.totals["events"] += sum(map(len, ottla.values()))
     topics = debezium | ottla
     report.add(found for topic in topics for found in compare_events(case, topic, debezium.get(topic, []), ottla.get(topic, [])))
