@@ -331,7 +331,10 @@ async fn events_match_debezium() {
 /// Intentional differences and their reasons.
 const DIFFERENT: [(&str, &str); 2] = [
     ("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes"),
-    ("large 2 value.payload.after.t", "Debezium replaces an unchanged large value with a placeholder"),
+    (
+        "large 2 value.payload.after.t",
+        "Debezium replaces an unchanged large value with a placeholder",
+    ),
 ];
 
 /// Records the paths at which two values differ.
