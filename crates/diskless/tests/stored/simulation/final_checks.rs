@@ -51,8 +51,8 @@ impl Cluster<'_> {
     async fn heal(&mut self) {
         self.world.store.set_faults(Faults::default());
         self.processes.iter().for_each(wake);
-        for broker in 0..BROKERS {
-            self.processes[broker].node.disk.stop_after(u64::MAX / 2);
+        for process in &self.processes[..BROKERS] {
+            process.node.disk.stop_after(u64::MAX / 2);
         }
         self.restart_stopped().await;
         for index in 0..self.assignments.len() {
