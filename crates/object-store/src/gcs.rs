@@ -44,6 +44,8 @@ impl Gcs {
         let builder = GoogleCloudStorageBuilder::new()
             .with_bucket_name(name)
             .with_base_url(&endpoint)
+            // Batches use the JSON API, whose errors do not tell a missing bucket from a missing key.
+            .with_disable_bulk_delete(true)
             .with_retry(RetryConfig { backoff, ..retry_config() })
             .with_http_connector(connections.clone());
         let builder = match CredentialSource::choose(settings, &endpoint)? {
