@@ -259,7 +259,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
         tokio::spawn(async move {
-            for number in 0.. {
+            for number in 0..=usize::MAX {
                 let (stream, _) = listener.accept().await.expect("a connection");
                 tokio::spawn(respond(stream, number));
             }

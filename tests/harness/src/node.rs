@@ -52,10 +52,11 @@ pub fn program() -> PathBuf {
     if let Some(chosen) = std::env::var_os("OTTLA_TEST_PROGRAM") {
         return chosen.into();
     }
-    // Cargo builds the binary for the tests of `ottla-cli`, and puts those tests in `deps`, a
-    // directory next to the binary.
+    // Cargo builds the binary for the tests of `ottla-cli`, and puts those tests somewhere below the
+    // binary's directory.
     let test = std::env::current_exe().expect("the test has a path");
-    test.ancestors().nth(2).expect("the test is in a target directory").join("ottla")
+    let mut candidates = test.ancestors().map(|directory| directory.join("ottla"));
+    candidates.find(|path| path.is_file()).expect("cargo has built the binary")
 }
 
 impl Default for Setup {

@@ -6,3 +6,7 @@
 //! compiled. Packages and `cargo install` select only `ottla-cli` and do not get these features.
 //!
 //! An `xtask` test fails if a feature is missing here.
+
+#[cfg(target_os = "linux")]
+use nix as _;
+use {num_traits as _, ottla_replicas as _, rustix as _, serde as _, tokio as _, uuid as _};

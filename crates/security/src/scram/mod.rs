@@ -18,3 +18,7 @@ pub use client::ScramClient;
 pub use credential::{ITERATIONS_DEFAULT, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
 pub use mechanism::ScramMechanism;
 pub use server::ScramServer;
+
+// Only `portable_hashes` needs this crate, but a feature cannot remove a dependency.
+#[cfg(feature = "ring")]
+use pbkdf2 as _;
