@@ -112,7 +112,7 @@ mod tests {
         let mut headers = HeaderMap::new();
         for (name, value) in [(HOST, host), (ORIGIN, origin)] {
             if value != "-" {
-                headers.insert(name, HeaderValue::from_str(value).expect("a value"));
+                headers.insert(name, HeaderValue::from_bytes(value.as_bytes()).expect("a value"));
             }
         }
         find(&address.parse().expect("an address"), &headers, origin_policy, is_secure).is_some()

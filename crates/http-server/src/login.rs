@@ -125,7 +125,7 @@ impl BasicAuth {
     #[must_use]
     pub fn challenge(&self) -> HeaderValue {
         let realm = self.context.replace(['"', '\\'], "");
-        HeaderValue::from_str(&format!("Basic realm=\"{realm}\""))
+        HeaderValue::from_bytes(format!("Basic realm=\"{realm}\"").as_bytes())
             .unwrap_or(HeaderValue::from_static("Basic"))
     }
 }

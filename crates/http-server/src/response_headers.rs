@@ -109,7 +109,7 @@ fn rule(text: &str) -> Result<Rule, ConfigError> {
     let parsed = if is_date {
         value.parse().ok().map(|ms| Value::Date(Duration::from_millis(ms)))
     } else {
-        HeaderValue::from_str(value).ok().map(Value::Text)
+        HeaderValue::from_bytes(value.as_bytes()).ok().map(Value::Text)
     };
     match parsed {
         Some(value) => Ok(Rule { name: known, value, is_added }),

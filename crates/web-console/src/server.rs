@@ -167,8 +167,8 @@ impl Console {
         let path = self.urls.root();
         let cookie =
             format!("{}={id}; Path={path}; HttpOnly; SameSite=Strict{secure}", self.cookie);
-        let cookie =
-            HeaderValue::try_from(cookie).expect("IDs are Base64, and the path is part of a URI");
+        let cookie = HeaderValue::from_bytes(cookie.as_bytes())
+            .expect("IDs are Base64, and the path is part of a URI");
         response.headers_mut().entry(header::SET_COOKIE).or_insert(cookie);
     }
 

@@ -85,7 +85,7 @@ pub fn request(
 /// # Errors
 /// Fails if the value contains a line break or another control character.
 pub fn header_value(text: &str) -> Result<HeaderValue, String> {
-    let mut value = HeaderValue::from_str(text.trim())
+    let mut value = HeaderValue::from_bytes(text.trim().as_bytes())
         .map_err(|_| "A header has a control character".to_owned())?;
     value.set_sensitive(true);
     Ok(value)

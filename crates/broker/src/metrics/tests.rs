@@ -18,7 +18,7 @@ async fn totals_include_deleted_partitions() {
     let text = crate::fixture::metrics(&fixture).await;
     let bytes = records.len();
     for line in [
-        "kafka_server_brokertopicmetrics_messagesin_total{} 3".to_owned(),
+        "kafka_server_brokertopicmetrics_messagesin_total 3".to_owned(),
         "kafka_server_brokertopicmetrics_messagesin_total{topic=\"a\"} 3".to_owned(),
         "kafka_server_brokertopicmetrics_messagesin_total{topic=\"b\"} 0".to_owned(),
         format!("kafka_server_brokertopicmetrics_bytesin_total{{topic=\"a\"}} {bytes}"),
@@ -36,7 +36,7 @@ async fn totals_include_deleted_partitions() {
     }
     fixture.delete(id);
     let text = crate::fixture::metrics(&fixture).await;
-    assert!(text.contains("kafka_server_brokertopicmetrics_messagesin_total{} 3\n"), "{text}");
+    assert!(text.contains("kafka_server_brokertopicmetrics_messagesin_total 3\n"), "{text}");
     assert!(!text.contains("topic=\"a\""), "{text}");
 }
 
