@@ -9,4 +9,7 @@
 
 #[cfg(target_os = "linux")]
 use nix as _;
-use {num_traits as _, ottla_replicas as _, rustix as _, serde as _, tokio as _, uuid as _};
+use {
+    num_traits as _, ottla_replicas as _, rustix as _, serde as _, tokio as _, uuid as _,
+    zeroize as _,
+};
