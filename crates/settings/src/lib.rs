@@ -10,6 +10,7 @@
 //! - [`values`]: a component's parsed configuration
 //! - [`review`](mod@review): notices for settings that are unknown or have no effect, and errors
 //!   for unsupported protective settings
+//! - `removed`: the settings that are rejected because Ottla has removed them
 //! - [`page`]: reference tables for the manual
 //! - `secrets`: redaction of sensitive values
 
@@ -17,6 +18,7 @@ pub mod invalid;
 pub mod key;
 pub mod kind;
 pub mod page;
+mod removed;
 pub mod review;
 pub mod rule;
 mod secrets;
@@ -25,6 +27,7 @@ pub mod values;
 pub use invalid::Invalid;
 pub use key::{Effect, Key};
 pub use kind::{Kind, Value, list_items};
+pub use removed::check_not_removed;
 pub use review::{Notice, review};
 pub use rule::Rule;
 pub use secrets::{WithoutSecrets, is_secret, without_logins};

@@ -1,5 +1,5 @@
-//! Reports settings that are unknown or have no effect, and rejects unsupported protective
-//! settings.
+//! Reports settings that are unknown or have no effect, and rejects removed settings and
+//! unsupported protective settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,6 +8,7 @@ use ottla_java::similar::nearest;
 
 use crate::invalid::Invalid;
 use crate::key::{Effect, Key};
+use crate::removed::check_not_removed;
 
 /// A setting that the user should review.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +34,8 @@ impl fmt::Display for Notice {
 /// Checks a configuration against a component's settings.
 ///
 /// # Errors
-/// Returns every value that is invalid or that requests unsupported protection.
+/// Returns every removed setting, and every value that is invalid or that requests unsupported
+/// protection.
 pub fn review(
     values: &BTreeMap<String, String>,
     keys: impl Iterator<Item = &'static Key>,
@@ -43,6 +45,7 @@ pub fn review(
     let mut errors = Vec::new();
     for (name, value) in values {
         let Some(key) = known.get(name.as_str()) else {
+            errors.extend(check_not_removed(name).err());
             let nearest = nearest(name, known.keys().copied());
             notices.push(Notice::Unknown { key: name.clone(), nearest });
             continue;

@@ -142,6 +142,18 @@ fn reviews_name_what_is_unknown_idle_or_rejected() {
 }
 
 #[test]
+fn removed_settings_are_rejected_with_their_upgrade_step() {
+    let values = [("ottla.sql.standard".to_owned(), "true".to_owned())].into();
+    let errors = review(&values, KEYS.iter()).expect_err("the setting was removed");
+    assert_eq!(
+        errors.iter().map(Invalid::to_string).collect::<Vec<_>>(),
+        ["Configuration ottla.sql.standard was removed in Ottla 0.5.0. Remove the setting. The \
+          request property ottla.sql.language=postgresql selects PostgreSQL's language on \
+          ksqlDB's HTTP endpoints."]
+    );
+}
+
+#[test]
 fn tables_show_defaults_values_and_effects() {
     assert_eq!(
         page::rows(&KEYS[1..]),
