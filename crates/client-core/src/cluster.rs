@@ -325,24 +325,12 @@ impl Cluster {
         }
     }
 
-    /// The former name of [`Self::invalidate_on_error`].
-    #[deprecated(note = "use `invalidate_on_error`")]
-    pub fn suspect(&self, target: &Target, error: &Error) {
-        self.invalidate_on_error(target, error)
-    }
-
     /// Returns whether an error may be transient. This covers [`Error::is_retriable`] and, once the
     /// client has authenticated successfully, authentication failures. Credentials and certificates
     /// are rotated while clients run, and token issuers can be temporarily unavailable.
     pub fn is_transient(&self, error: &Error) -> bool {
         let is_auth_failure = error.kind() == ErrorKind::Authentication;
         error.is_retriable() || is_auth_failure && self.inner.pool.has_authenticated()
-    }
-
-    /// The former name of [`Self::is_transient`].
-    #[deprecated(note = "use `is_transient`")]
-    pub fn may_pass(&self, error: &Error) -> bool {
-        self.is_transient(error)
     }
 
     /// Closes all connections. In-flight requests fail with [`Error::Closed`]. If a broker

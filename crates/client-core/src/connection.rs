@@ -193,16 +193,6 @@ impl Connection {
         self.unless_removed(self.inner.start_unanswered(request, version)).await
     }
 
-    /// The former name of [`Self::send_without_response`].
-    #[deprecated(note = "use `send_without_response`")]
-    pub async fn start_unanswered<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-    ) -> Result<(), Error> {
-        self.send_without_response(request, version).await
-    }
-
     /// Awaits `operation`. If the cluster removes the broker first, closes the connection instead.
     async fn unless_removed<T>(
         &self,
@@ -246,11 +236,5 @@ impl<T> Pending<T> {
         let response = self.connection.unless_removed(self.response.response(timeout)).await?;
         self.timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
-    }
-
-    /// The former name of [`Self::response`].
-    #[deprecated(note = "use `response`")]
-    pub async fn answer(self, timeout: Duration) -> Result<T, Error> {
-        self.response(timeout).await
     }
 }

@@ -168,12 +168,6 @@ impl Consumer {
         }
     }
 
-    /// The former name of [`Self::with_cluster`].
-    #[deprecated(note = "use `with_cluster`")]
-    pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer {
-        Self::with_cluster(cluster, config)
-    }
-
     /// Creates a consumer that uses the custom `assignor` instead of
     /// `partition.assignment.strategy`. Fails unless `group.protocol` is `classic`, the only
     /// protocol with client-side assignors.
@@ -234,15 +228,6 @@ impl Consumer {
     pub fn topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
         let position = self.positions.get(partition)?.position.ok()?;
         Some(position.topic_id).filter(|id| !id.is_zero())
-    }
-
-    /// The former name of [`Self::set_offset_reset_policy`].
-    #[deprecated(note = "use `set_offset_reset_policy`")]
-    pub fn begin_by(
-        &mut self,
-        policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
-    ) {
-        self.set_offset_reset_policy(policy)
     }
 
     /// Returns the cluster that this consumer uses.

@@ -112,12 +112,6 @@ impl Producer {
         }
     }
 
-    /// The former name of [`Self::with_cluster`].
-    #[deprecated(note = "use `with_cluster`")]
-    pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer {
-        Self::with_cluster(cluster, config)
-    }
-
     /// Returns the cluster that this producer uses.
     pub fn cluster(&self) -> &Cluster {
         &self.shared.cluster

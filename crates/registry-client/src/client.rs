@@ -276,17 +276,6 @@ impl RegistryClient {
         self.post_schema(subject, schema, normalize, &path).await
     }
 
-    /// The former name of [`Self::look_up`].
-    #[deprecated(note = "use `look_up`")]
-    pub async fn looked_up(
-        &self,
-        subject: &str,
-        schema: &Schema,
-        normalize: bool,
-    ) -> Result<Arc<SchemaDetails>, ClientError> {
-        self.look_up(subject, schema, normalize).await
-    }
-
     async fn post_schema(
         &self,
         subject: &str,

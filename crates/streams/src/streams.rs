@@ -83,12 +83,6 @@ impl KafkaStreams {
         *self.application.sources.lock() = sources;
     }
 
-    /// The former name of [`Self::continue_from`].
-    #[deprecated(note = "use `continue_from`")]
-    pub fn go_on_after(&self, earlier: &Self) {
-        self.continue_from(earlier)
-    }
-
     /// Starts the threads. Fails if the instance was already started or closed.
     pub fn start(&self) -> Result<()> {
         if !self.application.transition_to(State::Rebalancing) {
@@ -309,12 +303,6 @@ impl KafkaStreams {
     /// a missing topic. Returns `None` unless the instance is rebalancing.
     pub fn retriable_error(&self) -> Option<Error> {
         self.application.retriable_error().filter(|_| self.state() == State::Rebalancing)
-    }
-
-    /// The former name of [`Self::retriable_error`].
-    #[deprecated(note = "use `retriable_error`")]
-    pub fn hindrance(&self) -> Option<Error> {
-        self.retriable_error()
     }
 
     /// Waits until the instance reaches `state`. If it shuts down first, returns the error that

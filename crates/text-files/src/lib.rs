@@ -18,6 +18,3 @@ pub mod properties;
 pub use encoding::decode;
 pub use error::SyntaxError;
 pub use json::{JsonPieces, json_as_utf8};
-
-/// The former name of [`SyntaxError`], which programs may still use.
-pub type Mistake = SyntaxError;

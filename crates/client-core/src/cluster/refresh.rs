@@ -263,12 +263,6 @@ impl Cluster {
         self.inner.ages.lock().invalidate();
     }
 
-    /// The former name of [`Self::invalidate_metadata`].
-    #[deprecated(note = "use `invalidate_metadata`")]
-    pub fn metadata_is_stale(&self) {
-        self.invalidate_metadata()
-    }
-
     /// Marks the metadata as stale and makes the next lookup query [several
     /// brokers](Self::metadata_from_several).
     pub fn metadata_may_be_behind(&self) {

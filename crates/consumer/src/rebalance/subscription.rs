@@ -241,12 +241,6 @@ impl Consumer {
         Ok(())
     }
 
-    /// The former name of [`Self::set_rebalance_listener`].
-    #[deprecated(note = "use `set_rebalance_listener`")]
-    pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
-        self.set_rebalance_listener(listener)
-    }
-
     /// Returns the subscribed topics. For a pattern, these are the topics currently known to match.
     pub fn subscription(&self) -> Vec<String> {
         let topics = self.subscribed.iter().filter_map(|own| own.topics.as_ref());

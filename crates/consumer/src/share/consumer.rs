@@ -95,12 +95,6 @@ impl ShareConsumer {
         })
     }
 
-    /// The former name of [`Self::with_cluster`].
-    #[deprecated(note = "use `with_cluster`")]
-    pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
-        Self::with_cluster(cluster, config)
-    }
-
     /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
         &self.shared.cluster

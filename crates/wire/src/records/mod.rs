@@ -38,12 +38,7 @@ pub use reader::RecordReader;
 pub use rebuild::{rebuild, rebuild_within, retain, with_records};
 pub use record::{HeaderView, Headers, Record, RecordHeader, RecordView};
 pub use transaction::{EndedTransaction, ProducerIdAndEpoch};
-
-/// The former name of [`ProducerIdAndEpoch`].
-#[deprecated(note = "use `ProducerIdAndEpoch`")]
-pub type ProducerEpoch = ProducerIdAndEpoch;
 pub use validate::{
     BatchLimits, DecompressionLimits, RecordFault, RecordFaultKind, RecordRules, Summary,
-    check_batch, check_new_records, check_produce_shape, check_records, check_records_within,
-    validate_produce,
+    check_batch, check_new_records, check_produce_shape, check_records, validate_produce,
 };

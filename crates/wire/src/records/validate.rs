@@ -247,22 +247,8 @@ pub fn check_batch(batch: &BatchView<'_>, limits: &BatchLimits) -> Result<(), Ba
 /// # Errors
 /// `UnknownCompression`, `Compression`, `Record`, `BytesAfterLastRecord`, `Records`.
 pub fn check_records(batch: &BatchView<'_>, rules: &RecordRules) -> Result<Summary, BatchError> {
-    check_records_within(batch, rules, usize::MAX)
-}
-
-/// Like [`check_records`], but also rejects a compressed batch with a record larger than
-/// `record_bytes_max` bytes (the topic's `max.decompressed.message.bytes`). As in Kafka,
-/// uncompressed batches are limited by [`BatchLimits::bytes_max`] instead.
-///
-/// # Errors
-/// The same as [`check_records`].
-pub fn check_records_within(
-    batch: &BatchView<'_>,
-    rules: &RecordRules,
-    record_bytes_max: usize,
-) -> Result<Summary, BatchError> {
     let limits = DecompressionLimits {
-        record_bytes_max,
+        record_bytes_max: usize::MAX,
         batch_bytes_max: usize::MAX,
         headers_max: usize::MAX,
     };

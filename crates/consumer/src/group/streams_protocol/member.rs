@@ -77,12 +77,6 @@ impl StreamsMember {
         Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
     }
 
-    /// The former name of [`Self::new`].
-    #[deprecated(note = "use `new`")]
-    pub fn of(consumer: &Consumer) -> Result<Self, Error> {
-        Self::new(consumer)
-    }
-
     /// Starts joining the group with no tasks. [`poll`](Self::poll) returns the result. A static
     /// member that has joined before must call [`suspend`](Self::suspend) first.
     pub fn join(&mut self, config: StreamsMemberConfig, offsets: TaskOffsets) {

@@ -112,12 +112,6 @@ impl Compression {
         Compression { kind, level }
     }
 
-    /// The former name of [`Self::new`].
-    #[deprecated(note = "use `new`")]
-    pub const fn of(kind: CompressionType) -> Self {
-        Self::new(kind)
-    }
-
     /// Selects a codec and level. Returns `None` if the level is not valid for the codec.
     pub fn with_level(kind: CompressionType, level: i32) -> Option<Self> {
         kind.levels()?.contains(level).then_some(Compression { kind, level })
