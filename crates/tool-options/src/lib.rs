@@ -12,7 +12,6 @@
 //! - [`output`], [`progress`], [`failure`]: printing, logging and errors
 //! - `reason`: error messages without Java's boilerplate
 //! - [`binary_output`]: printing bytes that may not be text
-//! - [`log_targets`]: former names of log targets
 //! - [`java_options`]: `KAFKA_OPTS` and similar variables
 //! - [`message_json`]: Kafka messages as JSON, in Jackson's format
 pub mod advertised;
@@ -22,7 +21,6 @@ pub mod failure;
 pub mod files;
 pub mod java_options;
 pub mod local_broker;
-pub mod log_targets;
 pub mod message_json;
 pub mod mode;
 pub mod old_options;

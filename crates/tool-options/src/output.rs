@@ -10,7 +10,6 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
-use crate::log_targets::present_filter;
 use crate::mode::Mode;
 use crate::options::EarlyExit;
 use crate::reason;
@@ -152,7 +151,7 @@ pub fn log_to_stderr() {
     }
     let filter = std::env::var("OTTLA_LOG")
         .ok()
-        .and_then(|filter| EnvFilter::try_new(present_filter(&filter)).ok())
+        .and_then(|filter| EnvFilter::try_new(filter).ok())
         .unwrap_or_else(|| EnvFilter::new("warn"));
     // This fails if an earlier tool in this process already set up logging, as happens in tests.
     let _ = tracing_subscriber::fmt()

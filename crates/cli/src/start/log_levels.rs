@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ottla_node::{LogLevels, ROOT};
-use ottla_tool_options::log_targets::{former_names, present, present_filter};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -78,9 +77,7 @@ pub(crate) fn init(output: &Output) -> Levels {
 
 /// Like [`init`], with another default level.
 pub(super) fn init_with_default(output: &Output, default: LevelFilter) -> Levels {
-    let requested = std::env::var("OTTLA_LOG")
-        .ok()
-        .and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
+    let requested = std::env::var("OTTLA_LOG").ok().and_then(|filter| parse_filter(&filter));
     let targets = requested.unwrap_or_else(|| Targets::new().with_default(default));
     let explicit = levels_of(&targets);
     let (filter, handle) = reload::Layer::<Targets, Registry>::new(targets);
@@ -97,9 +94,13 @@ pub(super) fn init_with_default(output: &Output, default: LevelFilter) -> Levels
     Levels { explicit: Mutex::new(explicit), apply: Box::new(apply) }
 }
 
+/// Parses a comma-separated list of `target=level` items, which may contain spaces.
+fn parse_filter(filter: &str) -> Option<Targets> {
+    filter.replace(char::is_whitespace, "").parse().ok()
+}
+
 fn levels_of(targets: &Targets) -> BTreeMap<String, String> {
-    let named =
-        targets.iter().map(|(target, level)| (present(target).into_owned(), name_of(level)));
+    let named = targets.iter().map(|(target, level)| (target.to_owned(), name_of(level)));
     let mut levels: BTreeMap<String, String> = named.collect();
     let root = targets.default_level().unwrap_or(LevelFilter::OFF);
     levels.insert(ROOT.to_owned(), name_of(root));
@@ -147,24 +148,19 @@ impl LogLevels for Levels {
             let level = effective(part).unwrap_or_else(|| "INFO".to_owned());
             all.entry(part.to_owned()).or_insert(level);
         }
-        for (target, level) in all.clone() {
-            all.extend(former_names(&target).map(|name| (name, level.clone())));
-        }
         all
     }
 
     fn exists(&self, target: &str) -> bool {
-        let target = present(target);
         let part = target.split("::").next().unwrap_or_default();
         target == ROOT || COMPONENTS.contains(&part)
     }
 
     fn set(&self, target: &str, level: Option<&str>) {
-        let target = present(target);
         let mut explicit = self.explicit();
         match level {
-            Some(level) => explicit.insert(target.into_owned(), level.to_owned()),
-            None => explicit.remove(target.as_ref()),
+            Some(level) => explicit.insert(target.to_owned(), level.to_owned()),
+            None => explicit.remove(target),
         };
         (self.apply)(targets_of(&explicit));
     }
@@ -182,7 +178,7 @@ mod tests {
     fn changed_levels_filter_lines() {
         let applied = Arc::new(Mutex::new(Targets::new()));
         let seen = Arc::clone(&applied);
-        let start: Targets = "info,ottla_log=warn".parse().expect("levels");
+        let start = parse_filter("info, ottla_log=warn").expect("levels");
         let levels = Levels {
             explicit: Mutex::new(levels_of(&start)),
             apply: Box::new(move |targets| {
@@ -212,28 +208,14 @@ mod tests {
     }
 
     #[test]
-    fn old_target_names_are_aliases() {
-        let start: Targets = "info,ottla_hosting::partitions=debug".parse().expect("levels");
-        let levels = Levels { explicit: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
-        let shown = |name: &str| levels.all().get(name).cloned();
-        assert_eq!(shown("ottla_replicas::replica_manager").as_deref(), Some("DEBUG"));
-        assert!(levels.exists("ottla_hosting") && !levels.exists("ottla_hosting_more"));
-        levels.set("ottla_hosting", Some("WARN"));
-        assert_eq!(shown("ottla_replicas").as_deref(), Some("WARN"));
-        assert_eq!(shown("ottla_hosting").as_deref(), Some("WARN"));
-        levels.set("ottla_hosting", None);
-        assert_eq!(shown("ottla_replicas").as_deref(), Some("INFO"));
-    }
-
-    #[test]
     fn connector_loggers_control_the_connector_crates() {
         let start = Targets::new().with_default(Level::INFO);
         let levels = Levels { explicit: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
         let logs = |target, level| targets_of(&levels.explicit()).would_enable(target, &level);
         for (logger, level) in [
             ("ottla_connectors", Level::DEBUG),
-            ("ottla_connectors::postgres", Level::ERROR),
-            ("ottla_connectors::postgres::source", Level::WARN),
+            ("ottla_connectors_postgres", Level::ERROR),
+            ("ottla_connectors_postgres::source", Level::WARN),
         ] {
             assert!(levels.exists(logger));
             levels.set(logger, Some(level.as_str()));
@@ -245,7 +227,7 @@ mod tests {
             }
         }
         assert!(logs("ottla_connectors_mysql::source", Level::DEBUG));
-        assert_eq!(levels.all()["ottla_connectors::mysql"], "DEBUG");
+        assert_eq!(levels.all()["ottla_connectors_mysql"], "DEBUG");
     }
 
     #[test]
@@ -260,7 +242,7 @@ mod tests {
             let manifest = std::fs::read_to_string(path.join("Cargo.toml")).expect("a manifest");
             let name = manifest.lines().find_map(|line| line.strip_prefix("name = \"ottla-"));
             let name = name.expect("a package name").trim_end_matches('"');
-            // A crate that only reports task warnings keeps its name, which scripts may still set.
+            // Every connector has a logger, even if it only reports task warnings.
             let logs = manifest.lines().any(|line| {
                 matches!(line.split(['.', ' ']).next(), Some("tracing" | "ottla-connect-warnings"))
             });
