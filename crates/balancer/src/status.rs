@@ -257,11 +257,8 @@ impl Addition for BalanceProgress {
     }
 }
 
-/// Reads a rate that may be unknown, and that earlier releases do not send.
+/// Reads a rate that may be unknown.
 fn read_rate(reader: &mut Reader<'_>) -> Result<Option<i64>, DecodeError> {
-    if reader.remaining() == 0 {
-        return Ok(None);
-    }
     Ok(Some(reader.i64()?).filter(|rate| *rate >= 0))
 }
 
@@ -297,10 +294,9 @@ mod tests {
             rate: Some(2),
         };
         assert_eq!(status.time_left(), Some(Duration::from_secs(2)));
-        let mut earlier = status.field().expect("the strings are short");
-        earlier.data.truncate(earlier.data.len() - 16);
         let without_rates = BalancerStatus { throttle: None, rate: None, ..status.clone() };
-        assert_eq!(BalancerStatus::find(&[earlier]), Ok(Some(without_rates)));
+        let field = without_rates.field().expect("the strings are short");
+        assert_eq!(BalancerStatus::find(&[field]), Ok(Some(without_rates)));
 
         let progress = BalanceProgress { is_finished: true, status };
         let field = progress.field().expect("the strings are short");

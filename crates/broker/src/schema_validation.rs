@@ -229,7 +229,7 @@ fn foreign_replicas<'a>(image: &MetadataImage, topics: &'a Topics) -> Vec<(&'a s
                 topic.partitions.values().any(|partition| partition.replicas.contains(&broker.id))
             })
         };
-        let error = format!("broker {} runs Apache Kafka or an older release of Ottla", broker.id);
+        let error = format!("broker {} runs Apache Kafka", broker.id);
         found.extend(topics.keys().filter(has_replica).map(|name| (&**name, error.clone())));
     }
     found

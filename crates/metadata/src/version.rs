@@ -62,7 +62,7 @@ pub const AUDIT_FEATURE: (&str, VersionRange) = ("ottla.audit", VersionRange { m
 pub const AUDIT_REPLICAS_FEATURE: &str = "ottla.audit.replicas";
 
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a node supports
-/// cluster mirrors. From level 2 on, a stop needs no control batch to reset the producers.
+/// cluster mirrors. Release 0.4.0 appends a control batch at a stop unless every node has level 2.
 pub const MIRRORS_FEATURE: (&str, VersionRange) =
     ("ottla.mirrors", VersionRange { min: 0, max: 2 });
 

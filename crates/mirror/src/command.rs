@@ -75,7 +75,6 @@ pub struct SourceTopic {
     /// The settings to copy, or why they cannot be read.
     pub configs: Result<Values, String>,
     /// The settings whose values are defaults of the source's brokers.
-    #[serde(default)]
     pub inherited: BTreeSet<String>,
     pub lineage: Option<Lineage>,
 }
@@ -160,8 +159,7 @@ pub struct Report {
     pub leader_epoch: i32,
     pub event: Event,
     pub notice: Option<Notice>,
-    /// The details of [`Event::Stopped`], which earlier releases neither send nor read.
-    #[serde(default)]
+    /// The details of [`Event::Stopped`].
     pub stop: Option<StopDetails>,
 }
 

@@ -173,11 +173,9 @@ pub struct PartitionStatus {
     pub error: Option<String>,
     pub notices: Vec<Notice>,
     /// The records that a stopped partition is known to lack, as sentences.
-    #[serde(default)]
     pub loss: Option<String>,
     /// The source's offsets that had expired here before the partition was mirrored back. Only
     /// [`Freshness::Exact`] finds them.
-    #[serde(default)]
     pub expired: Option<Range<i64>>,
 }
 
@@ -204,7 +202,6 @@ pub struct Finding {
     pub topic: Option<String>,
     /// Complete sentences that name their subject.
     pub text: String,
-    #[serde(default)]
     pub scope: Scope,
     /// The setting that differs, by whose name an operator can accept the difference.
     #[serde(default)]

@@ -50,20 +50,16 @@ pub fn scoped(owner: impl fmt::Display, name: impl fmt::Display) -> String {
     format!("{owner}/{name}")
 }
 
-/// Returns a registered node whose release lacks a level of [`MIRRORS_FEATURE`].
+/// Returns a registered node that lacks [`MIRRORS_FEATURE`].
 #[must_use]
-pub fn node_without_level(image: &MetadataImage, level: i16) -> Option<NodeId> {
+pub fn node_without_mirrors(image: &MetadataImage) -> Option<NodeId> {
     let feature = MIRRORS_FEATURE.0;
-    let brokers = image.brokers.values();
-    let brokers =
-        brokers.filter(|broker| broker.features.get(feature).is_none_or(|range| range.max < level));
+    let brokers = image.brokers.values().filter(|broker| !broker.features.contains_key(feature));
     // At older metadata versions, the registration of a removed controller remains.
     let are_current =
         image.metadata_version().is_none_or(|version| version.unregisters_controllers());
     let controllers = image.controllers.iter().filter(|(_, controller)| {
-        let mut features = controller.features.iter();
-        are_current
-            && !features.any(|known| known.name == feature && known.max_supported_version >= level)
+        are_current && !controller.features.iter().any(|known| known.name == feature)
     });
     brokers.map(|broker| broker.id).chain(controllers.map(|(id, _)| *id)).next()
 }

@@ -48,8 +48,8 @@ pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTo
 pub use partition::{
     AppendOptions, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage,
     IsrDecision, IsrProposal, LogUsage, MirrorEnd, OffsetQuery, Partition, PartitionAppendError,
-    PartitionRequest, Predecessor, ProducerReset, ReadableFollower, ReplicaRole, ReplicaStatus,
-    SettingsSource, Tier, TopicSettings, Traffic, timestamp,
+    PartitionRequest, Predecessor, ReadableFollower, ReplicaRole, ReplicaStatus, SettingsSource,
+    Tier, TopicSettings, Traffic, timestamp,
 };
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{

@@ -177,7 +177,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
             Err(_) => {}
         }
     }
-    // Earlier releases lack this report, and other errors are already covered above.
+    // Apache Kafka lacks this report, and other errors are already covered above.
     facts.ineffective_settings.0 =
         ineffective.into_values().flatten().flat_map(|report| report.0).collect();
     facts.gaps.sort_by(|left, right| left.part.cmp(&right.part));

@@ -2,7 +2,7 @@
 
 use ottla_metadata::config::{Values, tiering};
 use ottla_metadata::{ConfigResource, ResourceType};
-use ottla_mirror::state::{MirrorTopic, Status, Stored, node_without_level, read_only_message};
+use ottla_mirror::state::{MirrorTopic, Status, Stored, node_without_mirrors, read_only_message};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::MetadataRecord;
 
@@ -57,10 +57,9 @@ impl Controller {
     }
 
     pub(super) fn check_mirror_support(&self) -> Result<(), String> {
-        match node_without_level(&self.image, 1) {
+        match node_without_mirrors(&self.image) {
             Some(id) => Err(format!(
-                "Node {id} does not support mirrors. Every registered node must run a release of \
-                 Ottla that does."
+                "Node {id} does not support mirrors. Every registered node must run Ottla."
             )),
             None => Ok(()),
         }

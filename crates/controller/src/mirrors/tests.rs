@@ -217,7 +217,6 @@ fn stored_format_is_version_1() {
         ),
         (
             "ottla.partition.AAAAAAAAAAcAAAAAAAAABw/0",
-            // Version 0.3.0 ignores the cutoff.
             concat!(
                 r#"{"phase":{"Stopped":{"epoch":41,"offset":100}},"start_offset":null,"#,
                 r#""reversed_start":null,"failure":null,"notices":[],"cutoff":{"is_failover":true,"#,

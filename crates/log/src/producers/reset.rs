@@ -4,8 +4,9 @@
 //! these IDs would be fenced, or its batches would be acknowledged as duplicates and dropped.
 //!
 //! The cluster's metadata has the offset of the reset, and the log is told that offset before it is
-//! opened or appended to. Every replay that passes the offset then forgets the same producers. Older
-//! releases need a control batch instead (`MIRROR_PID_RESET` in KIP-1279), which has the same effect.
+//! opened or appended to. Every replay that passes the offset then forgets the same producers. A
+//! control batch (`MIRROR_PID_RESET` in KIP-1279) has the same effect. It repairs a log that has lost
+//! the end of its stop.
 
 use bytes::BytesMut;
 use ottla_wire::records::{BatchBuilder, BatchHeader, BatchOptions};

@@ -23,18 +23,13 @@ pub(super) fn is_way_back(link: &Link, image: &MetadataImage) -> bool {
     firsts.any(|partition| partition.reversed_epoch.is_some())
 }
 
-/// Returns the ACLs that the source has inherited from this cluster and that the mirror selects. A
-/// source with an earlier release knows none.
+/// Returns the ACLs that the source has inherited from this cluster and that the mirror selects.
 pub(super) async fn inherited(link: &Link) -> Result<BTreeSet<Acl>, MirrorError> {
     let cluster_id = link.host.broker.cluster_id().to_owned();
-    match link.source.ask_about_mirrors(Request::InheritedAcls { cluster_id }).await {
-        Ok(Some(Response::Acls(acls))) => {
-            let acls = acls.iter().filter_map(SourceAcl::to_acl);
-            Ok(acls.filter(|acl| link.config.acls.selects(acl)).collect())
-        }
-        Ok(_) | Err(MirrorError::Failed(_)) => Ok(BTreeSet::new()),
-        Err(error) => Err(error),
-    }
+    let response = link.source.ask_about_mirrors(Request::InheritedAcls { cluster_id }).await?;
+    let Some(Response::Acls(acls)) = response else { return Ok(BTreeSet::new()) };
+    let acls = acls.iter().filter_map(SourceAcl::to_acl);
+    Ok(acls.filter(|acl| link.config.acls.selects(acl)).collect())
 }
 
 /// Returns the names of the applications' topics that are written in this cluster.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use ottla_ids::LeaderEpoch;
 use ottla_mirror::command::{Event, StopDetails};
 use ottla_mirror::cutoff::Cutoff;
-use ottla_mirror::state::{Notice, Phase, node_without_level};
-use ottla_replicas::{MirrorEnd, ProducerReset};
+use ottla_mirror::state::{Notice, Phase};
+use ottla_replicas::MirrorEnd;
 use ottla_wire::TopicIdPartition;
 
 use super::partition::{Interruption, PartitionCopy, Progress, Step};
@@ -19,13 +19,10 @@ use crate::source::MirrorError;
 /// Time between checks of the followers' progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The level of the mirrors' pseudo-feature from which a node reads the producer reset from the metadata.
-const RESET_IN_METADATA_LEVEL: i16 = 2;
-
 /// The number of aborted transactions that a partition's notice lists.
 const TRANSACTIONS_LISTED_MAX: usize = 100;
 
-/// The stops whose control records have been written, by partition and leader epoch.
+/// The stops whose abort markers have been written, by partition and leader epoch.
 type Written = BTreeMap<(TopicIdPartition, LeaderEpoch), MirrorEnd>;
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -91,12 +88,8 @@ async fn stop(
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
             let now_ms = link.host.clock.now_ms();
-            let reset = match node_without_level(&link.host.image(), RESET_IN_METADATA_LEVEL) {
-                Some(_) => ProducerReset::InLog,
-                None => ProducerReset::InMetadata,
-            };
             let ending = copy.run_blocking(move |copy| {
-                copy.partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), reset, now_ms)
+                copy.partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), now_ms)
             });
             entry.insert(ending.await??)
         }
@@ -121,11 +114,10 @@ async fn stop(
 }
 
 fn stop_details(end: &MirrorEnd, progress: &Progress) -> StopDetails {
-    let is_in_log = end.reset == ProducerReset::InLog;
     // An earlier leader epoch may have appended the markers.
-    let has_markers = end.log_end - end.mirrored_end > i64::from(is_in_log);
+    let has_markers = end.log_end > end.mirrored_end;
     StopDetails {
-        producer_reset: (!is_in_log).then_some(end.log_end),
+        producer_reset: Some(end.log_end),
         cutoff: Cutoff {
             source_end: progress.source_end,
             failure: progress.unresolved_failure.clone(),

@@ -35,24 +35,14 @@ pub(crate) struct MirrorRole {
     producer_reset: Option<i64>,
 }
 
-/// How the replicas learn where to forget the source's producers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProducerReset {
-    /// The metadata has the offset.
-    InMetadata,
-    /// A control batch is appended, because a node's release needs it.
-    InLog,
-}
-
-/// The result of writing the control records of a stop, if it needs any.
+/// The result of writing the abort markers of a stop, if it needs any.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorEnd {
     /// The offset after the last mirrored record.
     pub mirrored_end: i64,
-    /// The offset after the control records.
+    /// The offset after the abort markers.
     pub log_end: i64,
     pub aborted: Vec<OpenTransaction>,
-    pub reset: ProducerReset,
 }
 
 impl MirrorRole {
@@ -143,7 +133,11 @@ impl PartitionState {
         if is_intact {
             return Ok(());
         }
-        match end_mirrored_producers(log, leader_epoch, ProducerReset::InLog, now_ms) {
+        let mut batches = abort_markers(log, now_ms);
+        let offset = log_end + batches.len() as i64;
+        let lost = log.producer_reset_offset().map_or(0, |reset| reset - offset);
+        batches.push(producer_reset(now_ms, i32::try_from(lost.max(1)).unwrap_or(i32::MAX)));
+        match append_control_batches(log, leader_epoch, batches, now_ms) {
             Err(AppendError::Storage(error)) if !error.is_disk_full() => return Err(error),
             Err(error) => {
                 tracing::error!(partition = %log.partition(), %error, "cannot reset the producers of a stopped mirror");
@@ -211,7 +205,7 @@ impl Partition {
         })
     }
 
-    /// Writes the control records of a stop whose first leader epoch is `stop_epoch`. Repeating this
+    /// Writes the abort markers of a stop whose first leader epoch is `stop_epoch`. Repeating this
     /// is harmless, because the partition accepts no other records until the stop is complete.
     ///
     /// # Errors
@@ -220,7 +214,6 @@ impl Partition {
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
         stop_epoch: LeaderEpoch,
-        reset: ProducerReset,
         now_ms: i64,
     ) -> Result<MirrorEnd, PartitionAppendError> {
         // A follower that has skipped ahead would never fetch records at lower offsets.
@@ -232,14 +225,15 @@ impl Partition {
         let mirrored_end = mirrored.map_or(log.log_end_offset(), |end| end.end_offset);
         let aborted = open_transactions(log);
         let mut log_end = log.log_end_offset();
-        if reset == ProducerReset::InLog || !aborted.is_empty() {
-            let outcome = end_mirrored_producers(log, leader_epoch, reset, now_ms);
-            log_end = self.complete_append(state, outcome)?.last_offset + 1;
-        } else {
+        if aborted.is_empty() {
             drop(state);
+        } else {
+            let markers = abort_markers(log, now_ms);
+            let outcome = append_control_batches(log, leader_epoch, markers, now_ms);
+            log_end = self.complete_append(state, outcome)?.last_offset + 1;
         }
         self.request_flush();
-        Ok(MirrorEnd { mirrored_end, log_end, aborted, reset })
+        Ok(MirrorEnd { mirrored_end, log_end, aborted })
     }
 
     /// Returns true once the end of a stop is committed, and no eligible replica has further records
@@ -327,14 +321,8 @@ fn open_transactions(log: &Log) -> Vec<OpenTransaction> {
     open.filter(|transaction| transaction.first_offset >= 0).collect()
 }
 
-/// Aborts the open transactions, whose coordinators are in the source cluster, and then appends the
-/// producer reset if it belongs in the log.
-fn end_mirrored_producers(
-    log: &mut Log,
-    leader_epoch: LeaderEpoch,
-    reset: ProducerReset,
-    now_ms: i64,
-) -> Result<AppendInfo, AppendError> {
+/// Returns the markers that abort the open transactions, whose coordinators are in the source cluster.
+fn abort_markers(log: &Log, now_ms: i64) -> Vec<BytesMut> {
     let mut batches = Vec::new();
     for producer in log.active_producers() {
         if producer.current_transaction_start_offset >= 0 {
@@ -345,12 +333,15 @@ fn end_mirrored_producers(
             batches.push(batch.expect("the producer and the timestamp are valid"));
         }
     }
-    if reset == ProducerReset::InLog {
-        let offset = log.log_end_offset() + batches.len() as i64;
-        let lost = log.producer_reset_offset().map_or(0, |reset| reset - offset);
-        batches.push(producer_reset(now_ms, i32::try_from(lost.max(1)).unwrap_or(i32::MAX)));
-    }
+    batches
+}
 
+fn append_control_batches(
+    log: &mut Log,
+    leader_epoch: LeaderEpoch,
+    batches: Vec<BytesMut>,
+    now_ms: i64,
+) -> Result<AppendInfo, AppendError> {
     let mut records = BytesMut::new();
     for (mut bytes, offset) in batches.into_iter().zip(log.log_end_offset()..=i64::MAX) {
         let mut batch = BatchMut::first(&mut bytes).expect("the batch was just built");

@@ -47,7 +47,7 @@ pub use counters::{Counters, Counts};
 pub use future::FutureUsage;
 pub use leader_state::IsrProposal;
 pub use leadership::IsrDecision;
-pub use mirroring::{MirrorEnd, ProducerReset};
+pub use mirroring::MirrorEnd;
 pub use offsets::{DeleteRecordsOutcome, OffsetQuery, timestamp};
 pub use predecessor::Predecessor;
 pub use read::{Fetch, FetchResult, PartitionRequest};

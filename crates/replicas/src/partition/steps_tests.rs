@@ -96,9 +96,7 @@ async fn mirror_truncation_blocks_the_replica_and_outlasts_its_leader_epoch() {
     change_mirror(&mut fixture, 2, truncating(1), Some(0));
     assert_eq!(partition.follow_position(LeaderEpoch(1)), None, "a fetch reports the truncation");
     change_mirror(&mut fixture, BROKER, Phase::Stopping { epoch: 2, is_aligned: false }, Some(0));
-    let stop = || {
-        partition.end_mirror(LeaderEpoch(2), LeaderEpoch(2), crate::ProducerReset::InLog, START_MS)
-    };
+    let stop = || partition.end_mirror(LeaderEpoch(2), LeaderEpoch(2), START_MS);
     stop().unwrap_err();
     drop(paused);
     partition.serving_unblocked().await;

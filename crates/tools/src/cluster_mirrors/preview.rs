@@ -35,7 +35,7 @@ pub(super) async fn confirm_truncation(
             warn([format!("Cannot check whether the way back would set records aside. {reason}")]);
             return Ok(());
         }
-        // The action reports these errors itself. An earlier release has no preview.
+        // The action reports these errors itself.
         Err(_) => return Ok(()),
     };
     if tails.is_empty() {

@@ -42,7 +42,7 @@ enum Obstacle {
          or add a controller"
     )]
     NoMajority { id: NodeId },
-    #[error("node {id} is still running; stop it if it runs Apache Kafka or an earlier release")]
+    #[error("node {id} is still running; stop it if it runs Apache Kafka")]
     StillRunning { id: NodeId },
 }
 

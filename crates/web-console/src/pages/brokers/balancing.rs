@@ -89,7 +89,7 @@ async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperati
 fn without_balancer(context: &RequestContext) -> Html {
     html! {
         p.verdict { b { "No balancer" } }
-        p { "The active controller runs Apache Kafka or an earlier release of Ottla, so replicas do not move by themselves." }
+        p { "The active controller runs Apache Kafka, so replicas do not move by themselves." }
         p { "To balance the cluster once, run " code { (context.command("cluster balance", &[])) } }
     }
 }
@@ -129,7 +129,7 @@ fn view(context: &RequestContext, balancing: &Balancing, rates: BTreeMap<i32, i6
 /// Renders the throttle, the rate and the remaining time. `rates` are the throttles that are set on
 /// brokers, where an operator's value takes precedence over the balancer's.
 fn speed(status: &BalancerStatus, mut rates: BTreeMap<i32, i64>) -> Html {
-    // A controller of an earlier release reports none of these.
+    // A new controller reports none of these until it has examined the cluster.
     let Some(throttle) = status.throttle else { return html! {} };
     rates.retain(|_, rate| *rate != throttle);
     html! {
