@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use ottla_connect::api::config::Properties;
 use ottla_connect::{ConnectorFile, LogLevels, Mode, Plugins, Worker};
 use ottla_connectors::mirror::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
@@ -13,6 +13,7 @@ use ottla_connectors::{
 };
 use ottla_node::LogLevels as _;
 use ottla_object_store::Environment;
+use ottla_text_files::{decode, decode_properties};
 use ottla_tool_options::java_options;
 use ottla_tool_options::mode;
 use ottla_tool_options::options::{EarlyExit, finish};
@@ -120,19 +121,22 @@ pub(crate) fn serve<F: Future<Output = Result<u8>>>(
     ExitCode::from(code)
 }
 
-fn read(path: &str) -> Result<String> {
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {path}"))?;
-    match ottla_text_files::decode(&bytes) {
-        Ok(text) => Ok(text),
-        Err(message) => bail!("{path}: {message}"),
-    }
+fn read(path: &str) -> Result<Vec<u8>> {
+    std::fs::read(path).with_context(|| format!("cannot read {path}"))
+}
+
+/// Reads a connector's file, which contains either JSON or properties.
+fn read_connector(path: &str) -> Result<ConnectorFile> {
+    let bytes = read(path)?;
+    let is_json = bytes.trim_ascii_start().starts_with(b"{");
+    let text = if is_json { decode(&bytes) } else { decode_properties(&bytes) };
+    Ok(ConnectorFile::parse(&text.with_context(|| path.to_owned())?)?)
 }
 
 /// Reads a properties file.
 pub(crate) fn read_properties(file: &str) -> Result<Properties> {
-    let text = read(file)?;
-    let entries = ottla_text_files::properties::parse(&text)
-        .map_err(|message| anyhow::anyhow!("{file}: {message}"))?;
+    let entries =
+        ottla_text_files::properties::read(&read(file)?).with_context(|| file.to_owned())?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
@@ -185,7 +189,7 @@ async fn run_worker(
     let started = Worker::start(mode, &properties, plugins(), Box::new(levels));
     let Some(worker) = signals.unless_stopped(started).await.transpose()? else { return Ok(0) };
     for path in connectors {
-        let created = match read(path).and_then(|text| Ok(ConnectorFile::parse(&text)?)) {
+        let created = match read_connector(path) {
             Ok(connector) => match signals.unless_stopped(worker.create(connector)).await {
                 Some(created) => created.map_err(anyhow::Error::from),
                 None => {

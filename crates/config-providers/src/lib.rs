@@ -121,9 +121,7 @@ impl ConfigProviders {
             None => Ok(None),
             Some(Provider::File { allowed }) => {
                 let bytes = read(Path::new(path), allowed)?;
-                let text =
-                    ottla_text_files::decode(&bytes).map_err(|error| format!("{path}: {error}"))?;
-                let entries = ottla_text_files::properties::parse(&text)
+                let entries = ottla_text_files::properties::read(&bytes)
                     .map_err(|error| format!("{path}: {error}"))?;
                 Ok(entries.into_iter().rfind(|entry| entry.key == key).map(|entry| entry.value))
             }

@@ -262,7 +262,7 @@ mod tests {
 
     #[tokio::test]
     async fn json_is_read_as_editors_save_it() {
-        for saved in [&b"{}"[..], b"\xef\xbb\xbf{}", b"\xff\xfe{\0}\0", b"\0{\0}"] {
+        for saved in [&b"{}"[..], b"\xef\xbb\xbf{}", b"\xff\xfe{\0}\0"] {
             assert_eq!(read_json(Body::from(saved), 8).await, Ok(Bytes::from("{}")), "{saved:?}");
         }
     }

@@ -166,8 +166,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 pub fn authorization_from_file(path: &str) -> Result<HeaderValue, ConfigError> {
     let failed = |problem: &dyn std::fmt::Display| ConfigError(format!("{path}: {problem}"));
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let text = ottla_text_files::decode(&bytes).map_err(|error| failed(&error))?;
-    let entries = ottla_text_files::properties::parse(&text).map_err(|error| failed(&error))?;
+    let entries = ottla_text_files::properties::read(&bytes).map_err(|error| failed(&error))?;
     let value =
         |key: &str| entries.iter().rfind(|entry| entry.key == key).map(|entry| &entry.value);
     let (Some(name), Some(password)) = (value("username"), value("password")) else {

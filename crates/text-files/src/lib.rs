@@ -1,12 +1,11 @@
-//! Pure. Reads hand-edited text files in the encodings that editors, shells and spreadsheets
-//! produce.
+//! Pure. Reads hand-edited text files, which are UTF-8 unless a byte order mark says otherwise.
 //!
 //! The caller reads the bytes, and [`decode`] converts them to a string with `\n` line endings,
 //! whatever the file format.
 //!
 //! # Layout
 //! - `encoding`: decodes bytes to text
-//! - `json`: JSON in any Unicode encoding
+//! - `json`: JSON in HTTP bodies
 //! - [`properties`]: Java's `.properties` format
 //! - `error`: parse errors with their position
 
@@ -15,6 +14,6 @@ mod error;
 mod json;
 pub mod properties;
 
-pub use encoding::decode;
+pub use encoding::{decode, decode_properties};
 pub use error::SyntaxError;
 pub use json::{JsonPieces, json_as_utf8};

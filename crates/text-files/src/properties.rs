@@ -2,7 +2,7 @@
 //! `key value` lines, comments that start with `#` or `!`, line continuations with a trailing
 //! backslash, and `\n`, `\t` and `\uXXXX` escapes.
 
-use crate::SyntaxError;
+use crate::{SyntaxError, decode_properties};
 
 /// Length of `\uXXXX`.
 const ESCAPE_LEN: usize = 6;
@@ -23,8 +23,16 @@ struct PositionedChar {
     column: usize,
 }
 
-/// Parses the output of [`decode`](crate::decode) and returns the entries in file order. Keys may
-/// repeat, in which case Java uses the last value.
+/// Decodes and parses a file.
+///
+/// # Errors
+/// The same as for [`decode_properties`] and [`parse`].
+pub fn read(bytes: &[u8]) -> Result<Vec<Property>, SyntaxError> {
+    parse(&decode_properties(bytes)?)
+}
+
+/// Parses text with `\n` line endings and returns the entries in file order. Keys may repeat, in
+/// which case Java uses the last value.
 ///
 /// # Errors
 /// Rejects a malformed `\u` escape, as Java does.

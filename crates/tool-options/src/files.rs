@@ -43,19 +43,19 @@ impl FileError {
     }
 }
 
-/// Reads a text file in any encoding that [`decode`] supports, and normalizes line endings to `\n`.
+/// Reads a text file as [`decode`] does, which normalizes line endings to `\n`.
 pub fn text(path: impl AsRef<Path>) -> Result<String, FileError> {
-    read(path.as_ref(), Ok)
+    read(path.as_ref(), decode)
 }
 
 /// Like [`text`], but reads all of standard input.
 pub fn standard_input() -> Result<String, FileError> {
-    parse_bytes("standard input", stdin_bytes(), Ok)
+    parse_bytes("standard input", stdin_bytes(), decode)
 }
 
 /// Reads a `.properties` file.
 pub fn properties(path: impl AsRef<Path>) -> Result<Vec<Property>, FileError> {
-    read(path.as_ref(), |text| properties::parse(&text))
+    read(path.as_ref(), properties::read)
 }
 
 /// Returns the text of a `.properties` file with these settings.
@@ -94,13 +94,16 @@ fn escape(text: &str) -> String {
 ///
 /// The Apache tools have their own error messages, so the check is skipped in Apache mode.
 pub fn json<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<String, FileError> {
-    read(path.as_ref(), |text| match Mode::current() {
-        Mode::Apache => Ok(text),
-        _ => check_json::<T>(&text).map(|()| text),
+    read(path.as_ref(), |bytes| {
+        let text = decode(bytes)?;
+        match Mode::current() {
+            Mode::Apache => Ok(text),
+            _ => check_json::<T>(&text).map(|()| text),
+        }
     })
 }
 
-fn read<T>(path: &Path, parse: impl Fn(String) -> Result<T, SyntaxError>) -> Result<T, FileError> {
+fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, SyntaxError>) -> Result<T, FileError> {
     // Windows has neither of these devices, but commands shown in the manual and the web console
     // use them.
     let bytes = match path.to_str() {
@@ -120,11 +123,10 @@ fn stdin_bytes() -> io::Result<Vec<u8>> {
 fn parse_bytes<T>(
     path: &str,
     bytes: io::Result<Vec<u8>>,
-    parse: impl Fn(String) -> Result<T, SyntaxError>,
+    parse: impl Fn(&[u8]) -> Result<T, SyntaxError>,
 ) -> Result<T, FileError> {
     let bytes = bytes.map_err(|source| FileError::Unreadable { path: path.to_owned(), source })?;
-    let parsed = decode(&bytes).and_then(parse);
-    parsed.map_err(|error| FileError::Malformed { path: path.to_owned(), error })
+    parse(&bytes).map_err(|error| FileError::Malformed { path: path.to_owned(), error })
 }
 
 fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), SyntaxError> {
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn files_in_utf16_are_read_and_malformed_ones_are_named() {
+    fn files_in_utf16_and_latin1_are_read_and_malformed_ones_are_named() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("client.properties");
         let save = |text: &str| {
@@ -213,6 +215,8 @@ mod tests {
         save("group.id=readers\r\n").expect("written");
         let read = properties(&path).expect("well-formed");
         assert_eq!((read[0].key.as_str(), read[0].value.as_str()), ("group.id", "readers"));
+        std::fs::write(&path, b"group.id=Z\xfcrich").expect("written");
+        assert_eq!(properties(&path).expect("Latin-1")[0].value, "Zürich");
         save("a=1\r\nb=\\users").expect("written");
         let error = properties(&path).expect_err("malformed").to_string();
         assert!(error.contains("client.properties, line 2, column 3: "), "{error}");

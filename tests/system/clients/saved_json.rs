@@ -12,20 +12,14 @@ use crate::clients::sql::Server;
 use crate::harness::address::free_address;
 use crate::harness::wait::WAIT_TIMEOUT;
 
-/// Encodes `text` in every encoding that JSON allows.
-fn saved(text: &str) -> Vec<Vec<u8>> {
-    let encoded = |text: &str| {
-        let units = || text.encode_utf16();
-        let characters = || text.chars().map(u32::from);
-        [
-            text.as_bytes().to_vec(),
-            units().flat_map(u16::to_le_bytes).collect(),
-            units().flat_map(u16::to_be_bytes).collect(),
-            characters().flat_map(u32::to_le_bytes).collect(),
-            characters().flat_map(u32::to_be_bytes).collect(),
-        ]
-    };
-    [encoded(text), encoded(&format!("\u{feff}{text}"))].concat()
+/// Encodes `text` with each byte order mark.
+fn saved(text: &str) -> [Vec<u8>; 3] {
+    let marked = format!("\u{feff}{text}");
+    [
+        marked.as_bytes().to_vec(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ]
 }
 
 /// Sends a request and returns the response status and body.
@@ -52,7 +46,7 @@ async fn malformed_connector_json_is_reported_with_line_and_column() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_server_reads_json_in_every_encoding() {
+async fn every_server_reads_json_with_a_byte_order_mark() {
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let registry = Registry::start(&node, &[]).expect("startup succeeds");

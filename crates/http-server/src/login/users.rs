@@ -151,8 +151,7 @@ fn modified(path: &Path) -> Option<(SystemTime, u64)> {
 fn read(path: &Path, has_roles: bool) -> Result<BTreeMap<String, User>, String> {
     let failed = |problem: &dyn fmt::Display| format!("{}: {problem}", path.display());
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let text = ottla_text_files::decode(&bytes).map_err(|error| failed(&error))?;
-    let entries = ottla_text_files::properties::parse(&text).map_err(|error| failed(&error))?;
+    let entries = ottla_text_files::properties::read(&bytes).map_err(|error| failed(&error))?;
     let user = |value: &str| -> Result<User, String> {
         if !has_roles {
             return Ok(User { password: Password::plain(value), roles: Vec::new() });

@@ -1,8 +1,10 @@
 //! Converts bytes to text as Kafka's deserializer classes do.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io::Write as _;
 
+use encoding_rs::{UTF_16BE, UTF_16LE};
 use ottla_java::number::{double_text, float_text};
 use ottla_tool_options::connect::Properties;
 use ottla_tool_options::output;
@@ -46,7 +48,10 @@ pub(super) enum Encoding {
     Utf8,
     Latin1,
     Ascii,
-    Utf16 { is_little_endian: bool },
+    /// Big-endian, unless a byte order mark says otherwise.
+    Utf16,
+    Utf16Be,
+    Utf16Le,
 }
 
 impl Deserializer {
@@ -160,30 +165,25 @@ impl Encoding {
             "UTF-8" | "UTF8" => Self::Utf8,
             "ISO-8859-1" | "ISO8859_1" | "LATIN1" => Self::Latin1,
             "US-ASCII" | "ASCII" => Self::Ascii,
-            "UTF-16" | "UTF-16BE" => Self::Utf16 { is_little_endian: false },
-            "UTF-16LE" => Self::Utf16 { is_little_endian: true },
+            "UTF-16" => Self::Utf16,
+            "UTF-16BE" => Self::Utf16Be,
+            "UTF-16LE" => Self::Utf16Le,
             _ => return None,
         })
     }
 
-    fn decode(self, bytes: &[u8]) -> String {
+    fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
         match self {
-            Self::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Latin1 => bytes.iter().copied().map(char::from).collect(),
+            Self::Utf8 => String::from_utf8_lossy(bytes),
+            Self::Latin1 => encoding_rs::mem::decode_latin1(bytes),
             Self::Ascii => {
                 let ascii =
                     |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { '\u{fffd}' };
                 bytes.iter().map(ascii).collect()
             }
-            Self::Utf16 { is_little_endian } => {
-                let unit = |pair: &[u8]| match pair {
-                    [first, second] if is_little_endian => u16::from_le_bytes([*first, *second]),
-                    [first, second] => u16::from_be_bytes([*first, *second]),
-                    _ => 0xfffd,
-                };
-                let units: Vec<u16> = bytes.chunks(2).map(unit).collect();
-                String::from_utf16_lossy(&units)
-            }
+            Self::Utf16 => UTF_16BE.decode(bytes).0,
+            Self::Utf16Be => UTF_16BE.decode_without_bom_handling(bytes).0,
+            Self::Utf16Le => UTF_16LE.decode_without_bom_handling(bytes).0,
         }
     }
 }
@@ -286,6 +286,9 @@ mod tests {
             ("us-ascii", b"a\xe9", "a\u{fffd}"),
             ("UTF-16BE", b"\x00a", "a"),
             ("UTF-16LE", b"a\x00", "a"),
+            ("UTF-16", b"\xfe\xff\x00a", "a"),
+            ("UTF-16", b"\xff\xfea\x00", "a"),
+            ("UTF-16", b"\x00a\x00", "a\u{fffd}"),
         ];
         for (name, bytes, expected) in cases {
             assert_eq!(
