@@ -25,7 +25,7 @@ const TREND_MS_MIN: i64 = 30 * MINUTE_MS;
 /// The reason why a broker returned no data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
-    /// The broker runs Apache Kafka or an older version of Ottla.
+    /// The broker runs Apache Kafka.
     #[error("this broker does not report this information")]
     NotSupported,
     #[error("this requires Describe on the cluster")]

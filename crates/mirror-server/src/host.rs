@@ -85,10 +85,10 @@ fn read_outcome(response: Result<ResponseBody, ErrorCode>) -> Result<Outcome, Re
     Err(match code {
         // Other controllers ignore the command, and find no broker epoch in the request.
         ErrorCode::StaleBrokerEpoch => RequestError::Rejected(
-            "The active controller does not support mirrors. Every node must run a release of Ottla \
-             that does."
-                .to_owned(),
+            "The active controller does not support mirrors. Every node must run Ottla.".to_owned(),
         ),
-        code => RequestError::Unavailable(format!("The controller is unavailable: {}.", code.name())),
+        code => {
+            RequestError::Unavailable(format!("The controller is unavailable: {}.", code.name()))
+        }
     })
 }

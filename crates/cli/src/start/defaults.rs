@@ -115,7 +115,7 @@ impl Defaults {
 
     /// Enables the services that the node has run before, or all of them if `runs_all` is set.
     pub(super) fn add_services(&mut self, config: &mut ServerConfig, runs_all: bool) {
-        // Apache Kafka and older releases remove this marker, and do not maintain the file.
+        // Apache Kafka removes this marker, and does not maintain the file.
         let marker = self.directory.join(metadata_log::DIRECTORY).join(REPLAY_MARKER_FILE);
         let keeps_services = self.is_single && marker.exists();
         for service in &SERVICES {

@@ -7,7 +7,7 @@ use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition, Uuid};
 /// A record in a dead-letter topic, with the partition and offset of its original.
 pub(super) struct DeadLetter {
     pub partition: TopicPartition,
-    /// Apache Kafka and earlier releases do not record the topic ID.
+    /// Apache Kafka does not record the topic ID.
     pub topic_id: Option<Uuid>,
     /// Orders the topics that have had this name: the first dead-letter offset with this topic ID.
     pub generation: i64,

@@ -1,7 +1,7 @@
 //! The stored state of automatic replication.
 //!
-//! The state is in configuration records of broker -3. No broker has this ID, so Apache Kafka and
-//! earlier releases ignore the records, and clients can neither describe nor change them. **These
+//! The state is in configuration records of broker -3. No broker has this ID, so Apache Kafka
+//! ignores the records, and clients can neither describe nor change them. **These
 //! names are a stored format.**
 //!
 //! | Key | Value |

@@ -1,7 +1,7 @@
 //! Whether Ottla formed the cluster, which decides the defaults that differ from Apache Kafka's.
 //!
 //! The first active controller stores `ottla.formed=true` beside the marks of automatic replication
-//! (ADR 15), where Apache Kafka and earlier releases ignore it. **The name is a stored format.**
+//! (ADR 15), where Apache Kafka ignores it. **The name is a stored format.**
 //! Unlike those marks, it is written whatever the settings are, and never for an existing cluster.
 
 use ottla_wire::messages::{ConfigRecord, MetadataRecord};

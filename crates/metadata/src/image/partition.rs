@@ -12,7 +12,7 @@ pub const NO_LEADER: NodeId = NodeId::NONE;
 const NO_LEADER_CHANGE: i32 = -2;
 
 /// The tag of the [`PartitionRecord`] field that stores [`PartitionImage::diskless_since`] as a
-/// 32-bit integer. Apache Kafka and earlier releases skip it (KIP-482).
+/// 32-bit integer. Apache Kafka skips it (KIP-482).
 const DISKLESS_SINCE_TAG: u32 = 0x4f74;
 
 /// The tag of the [`PartitionRecord`] field that stores [`PartitionImage::new_replicas`] as pairs of

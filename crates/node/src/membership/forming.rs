@@ -273,7 +273,7 @@ async fn poll_seed(
     match SeedReport::find(&response.unknown_tagged_fields) {
         Ok(Some(report)) => Ok(report),
         Ok(None) if response.cluster_id.is_empty() => Err(SeedError::NoClusterId),
-        // Apache Kafka and earlier releases are always formatted by hand, with a final cluster ID.
+        // Apache Kafka is always formatted by hand, with a final cluster ID.
         Ok(None) => Ok(SeedReport::Member(Member {
             node_id: None,
             cluster_id: response.cluster_id,

@@ -10,8 +10,8 @@
 //! instead. An ID is added before the broker registers it, and is removed only when every directory
 //! in `log.dirs` is online. A node that has logs but no such file may be missing any directory.
 //!
-//! Apache Kafka and older releases can add a directory without listing it. They remove a log's
-//! replay marker when they open it, so the list counts only while the metadata log has one.
+//! Apache Kafka can add a directory without listing it. It removes a log's replay marker when it
+//! opens the log, so the list counts only while the metadata log has one.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -210,7 +210,7 @@ mod tests {
         assert!(machine.offline("log.dirs=/a,/b,/d").is_empty());
     }
 
-    /// Apache Kafka and earlier releases do not write the file.
+    /// Apache Kafka does not write the file.
     #[test]
     fn node_without_the_list_formats_nothing_until_it_has_seen_all_directories() {
         let machine = Machine::after_a_run("log.dirs=/a,/b");

@@ -183,8 +183,7 @@ impl Fetcher {
     }
 
     /// Returns true if the leader may be holding back its high watermarks for this broker. Apache
-    /// Kafka and earlier releases do so after a restart, for as long as the previous process counts
-    /// as caught up.
+    /// Kafka does so after a restart, for as long as the previous process counts as caught up.
     fn may_block_producers(&self) -> bool {
         self.shared.started_at.elapsed() < self.shared.cluster.lag_max
             && self.produced_at.elapsed() >= BLOCKED_AFTER

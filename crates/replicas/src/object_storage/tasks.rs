@@ -88,7 +88,7 @@ impl PartitionTasks {
     /// For topics whose tiering was disabled, requests snapshots to replace the remote segments,
     /// and waits until each has succeeded or failed. The previous snapshot still points to those
     /// segments, so without a new one, the next leader would have to download and upload their
-    /// records before it serves. Releases before 0.4.0 would drop them.
+    /// records before it serves.
     pub async fn replace_remote_segments(&self) {
         let is_due = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
             !progress.is_failing && partition.awaits_full_snapshot()

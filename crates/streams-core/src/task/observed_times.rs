@@ -114,7 +114,7 @@ impl ProcessorContext<'_> {
     }
 
     /// Resumes the time of an operator that writes the records it sees to the windowed store
-    /// `written`. Kafka Streams and earlier releases commit only the stream time, in which case the
+    /// `written`. Kafka Streams commits only the stream time, in which case the
     /// latest stored record stands in for the operator's time.
     pub(crate) fn resume_operator_time(
         &mut self,

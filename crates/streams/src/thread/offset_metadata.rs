@@ -1,8 +1,7 @@
 //! Offset commit metadata, in the same format as Kafka Streams. It lets a task recover its
 //! partition and processor times after a restart or migration.
 //!
-//! The times of the task's operators and stores follow Kafka's fields. Kafka Streams and earlier
-//! releases ignore them.
+//! The times of the task's operators and stores follow Kafka's fields. Kafka Streams ignores them.
 
 use std::collections::BTreeMap;
 

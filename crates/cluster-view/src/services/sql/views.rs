@@ -68,7 +68,7 @@ impl View {
 pub(super) async fn fetch(service: &Service) -> Result<Vec<View>, ServiceError> {
     match send(service, "SHOW VIEWS;").await {
         Ok(entities) => Ok(elements(&entities[0]["views"]).map(View::from_json).collect()),
-        // ksqlDB and earlier releases do not know the statement.
+        // ksqlDB does not know the statement.
         Err(ServiceError::Rejected { status: StatusCode::BAD_REQUEST, .. }) => Ok(Vec::new()),
         Err(error) => Err(error),
     }

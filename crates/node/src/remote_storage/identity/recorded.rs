@@ -1,5 +1,5 @@
 //! The bucket's ID in the metadata log. It is stored as a cluster-wide broker setting, because
-//! Apache Kafka and earlier releases preserve such settings even if they do not recognize the name.
+//! Apache Kafka preserves such settings even if it does not recognize the name.
 
 use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_ID;
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};

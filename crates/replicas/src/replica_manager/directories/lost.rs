@@ -158,8 +158,7 @@ impl ReplicaManager {
         let had_records = |open: &OpenDirectory| match open.log_directory.inventory().topic_id(name)
         {
             Some(listed) => listed == topic_id,
-            // Apache Kafka and earlier releases do not update the inventory, but they do write
-            // checkpoints.
+            // Apache Kafka does not update the inventory, but it does write checkpoints.
             None => {
                 open.log_directory.high_watermarks().get(name).is_some_and(|offset| *offset > 0)
             }
