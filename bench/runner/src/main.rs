@@ -187,8 +187,8 @@ impl Workload {
     /// Returns whether both servers get the same settings and load, so that another Ottla binary can
     /// take the place of Kafka or Flink.
     fn is_symmetric(self) -> bool {
-        use Workload::{F1, F2, M5, P1, P2, P3, P4, P6, P7, S1, S2, T1, X3};
-        matches!(self, S1 | S2 | P1 | P2 | P3 | P4 | P6 | P7 | F1 | F2 | M5 | T1 | X3)
+        use Workload::{F1, F2, K2, M5, P1, P2, P3, P4, P6, P7, S1, S2, T1, X3};
+        matches!(self, S1 | S2 | P1 | P2 | P3 | P4 | P6 | P7 | F1 | F2 | K2 | M5 | T1 | X3)
     }
 
     /// Returns whether the workload needs the programs in `bench/load`.

@@ -115,7 +115,7 @@ impl Testbed {
                 "{part}.converter=org.apache.kafka.connect.json.JsonConverter\n{part}.converter.schemas.enable=false\n"
             );
         }
-        if side == Side::Kafka {
+        if tools.ottla_binary(side).is_none() {
             let plugins = tools.debezium()?;
             settings += &format!("plugin.path={}\n", plugins.display());
             settings += "plugin.discovery=service_load\n";

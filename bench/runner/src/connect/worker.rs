@@ -31,13 +31,13 @@ pub fn start(
     let worker_settings =
         format!("listeners=http://{address}\noffset.storage.file.filename={}\n", offsets.display());
     fs::write(&file, worker_settings + settings)?;
-    let mut command = match side {
-        Side::Ottla => {
-            let mut command = Command::new(&tools.binary);
+    let mut command = match tools.ottla_binary(side) {
+        Some(binary) => {
+            let mut command = Command::new(binary);
             command.arg("connect-standalone");
             command
         }
-        Side::Kafka => {
+        None => {
             let mut command = tools.worker_java()?;
             command.arg("org.apache.kafka.connect.cli.ConnectStandalone");
             command
