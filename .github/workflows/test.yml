@@ -25,8 +25,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0
       - uses: ./.github/actions/linux-suites
       - run: .ci/run
+        env:
+          # A push has no base and runs every suite, because the commit before it may have failed.
+          OTTLA_CI_BASE: ${{ github.event.pull_request.base.sha }}
 
   portable:
     strategy:
@@ -61,8 +65,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The interfaces are compared with the previous release.
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - run: rustup toolchain install
-      - run: cargo xtask release-check
+      - run: cargo xtask release-check --only deny,workflows,package,doc,features,interfaces

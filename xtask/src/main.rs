@@ -83,7 +83,7 @@ enum UnixTask {
     Test(test::Options),
     /// Run the suites with real clients and Apache Kafka, or any suite by name
     Clients(clients::Options),
-    /// Run the long test suites with new seeds, least recently run first
+    /// Run all test suites with new seeds, least recently run first
     Soak(soak::Options),
     /// Run whole clusters and their clients under deterministic simulation
     Simulate(ForwardedArguments),

@@ -11,6 +11,7 @@ use clap::ValueEnum;
 use harness::{Report, ReportEntry, cargo};
 use serde::Deserialize;
 
+use crate::clients::{self, suites};
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};
 use crate::releases::{self, PREVIOUS_RELEASE};
@@ -20,8 +21,8 @@ const SEMVER_CHECKS: &str = "cargo-semver-checks@0.51.0";
 /// Options for `cargo xtask release-check`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Run only this step; may be repeated
-    #[arg(long, value_name = "STEP")]
+    /// Run only these steps, separated by commas
+    #[arg(long, value_name = "STEP", value_delimiter = ',')]
     only: Vec<Step>,
     /// First check that this Git tag is `v` followed by the workspace's version
     #[arg(long)]
@@ -45,6 +46,8 @@ enum Step {
     Features,
     /// The interfaces of the public crates, compared with the previous release
     Interfaces,
+    /// Every short suite, including those that CI has omitted
+    Suites,
 }
 
 /// The part of `cargo metadata` that the checks read.
@@ -132,6 +135,7 @@ fn run_step(root: &Path, step: Step, metadata: &str, release: &str) -> Result<()
         }
         Step::Features => check_features(root, &public_crates(metadata)?),
         Step::Interfaces => check_interfaces(root, &public_crates(metadata)?, release),
+        Step::Suites => clients::run_suites(root, suites::short(), None, clients::DEFAULT_JOBS),
     }
 }
 

@@ -6,7 +6,7 @@
 //! built and run.
 
 pub mod binaries;
-mod changed;
+pub mod changed;
 pub mod process;
 mod runner;
 mod skips;

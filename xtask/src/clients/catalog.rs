@@ -11,10 +11,19 @@ use super::suites;
 /// first line that matches.
 const CATALOG: &str = include_str!("catalog.txt");
 
+/// Returns the location of a suite's sources.
+#[cfg(test)]
+pub fn location(suite: &str) -> Option<&'static str> {
+    CATALOG.lines().find_map(|line| {
+        let mut fields = line.split(' ');
+        fields.next().filter(|prefix| suite.starts_with(prefix)).and(fields.next())
+    })
+}
+
 /// Returns a Markdown table. Fails if a suite has no description, or if a description is outdated.
 pub fn table(root: &Path) -> Result<String> {
     let short = suites::short();
-    let mut left = [short.clone(), suites::long(root)?].concat();
+    let mut left = suites::all(root)?;
     let mut table = "| Name | In CI | Minutes | Checks |\n|---|---|--:|---|\n".to_owned();
     for line in CATALOG.lines() {
         let fields: Vec<&str> = line.splitn(3, ' ').collect();

@@ -3,11 +3,13 @@
 //!
 //! Each test suite is a separate command that starts its own nodes, and several suites run in
 //! parallel. By default the short suites run, with fixed seeds. Long suites run when they are
-//! named, and in `cargo xtask soak`.
+//! named, and in `cargo xtask soak`. With `--since`, only the short suites that a change can affect
+//! run.
 
 pub mod catalog;
 pub mod kubernetes;
 pub mod runner;
+mod selection;
 pub mod suite;
 pub mod suites;
 pub mod test_kit;
@@ -20,6 +22,9 @@ use harness::{Report, cargo, target_directory};
 
 use crate::programs;
 use runner::Programs;
+use suite::TestSuite;
+
+pub const DEFAULT_JOBS: u8 = 4;
 
 /// Options for `cargo xtask clients`.
 #[derive(Debug, clap::Args)]
@@ -27,11 +32,15 @@ pub struct Options {
     /// Run only these test suites, short or long. A prefix selects all suites that start with it
     #[arg(value_name = "NAME")]
     suites: Vec<String>,
+    /// Run only the short suites that the changes since this commit can affect, or all of them if it
+    /// is not an ancestor of HEAD
+    #[arg(long, value_name = "REV", conflicts_with = "suites")]
+    since: Option<String>,
     /// List the test suites and their expected durations
     #[arg(long)]
     list: bool,
     /// Number of test suites to run in parallel
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=16))]
+    #[arg(long, default_value_t = DEFAULT_JOBS, value_parser = clap::value_parser!(u8).range(1..=16))]
     jobs: u8,
     /// Run the test suites with this seed instead of their fixed seeds
     #[arg(long, env = "OTTLA_TEST_SEED")]
@@ -46,10 +55,12 @@ pub struct Options {
 
 /// Runs the selected suites and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let suites = if options.suites.is_empty() && !options.list {
+    let suites = if let Some(base) = &options.since {
+        selection::since(root, base, suites::short())?
+    } else if options.suites.is_empty() && !options.list {
         suites::short()
     } else {
-        suite::select([suites::short(), suites::long(root)?].concat(), &options.suites)?
+        suite::select(suites::all(root)?, &options.suites)?
     };
     if options.list {
         for suite in &suites {
@@ -62,10 +73,20 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         None => suite,
     });
     let suites = suites.map(|suite| suite.with_arguments(&options.arguments)).collect();
+    run_suites(root, suites, options.binary.as_deref(), options.jobs)
+}
+
+/// Runs the suites, `jobs` at a time, and returns an error if any of them fails.
+pub fn run_suites(
+    root: &Path,
+    suites: Vec<TestSuite>,
+    binary: Option<&Path>,
+    jobs: u8,
+) -> Result<()> {
     let started_at = Instant::now();
-    let programs = build_programs(root, options.binary.as_deref())?;
+    let programs = build_programs(root, binary)?;
     let mut report = Report::default();
-    runner::run_in_parallel(root, &programs, suites, usize::from(options.jobs), &mut report)?;
+    runner::run_in_parallel(root, &programs, suites, usize::from(jobs), &mut report)?;
     report.finish(true, started_at.elapsed())
 }
 

@@ -1,4 +1,4 @@
-//! The lists of test suites: short suites for CI, and long suites for the soak test.
+//! The lists of test suites: short suites for CI, and long suites. The soak test runs both.
 
 use std::fs;
 use std::path::Path;
@@ -21,13 +21,15 @@ const SLOW_CLASSES: [(&str, u8, f64); 9] = [
     ("StreamsUncaughtExceptionHandlerIntegrationTest", 1, 3.0),
 ];
 
-/// Short suites whose input depends on the seed.
-const SEEDED_SHORT_SUITES: [&str; 2] = ["exchange", "drill-java-2"];
-
 const MINUTES: &str = "OTTLA_TEST_MINUTES";
 const ROUNDS: &str = "OTTLA_TEST_ROUNDS";
 
-/// Returns the suites that CI runs.
+/// Returns the short and the long suites.
+pub fn all(root: &Path) -> Result<Vec<TestSuite>> {
+    Ok([short(), long(root)?].concat())
+}
+
+/// Returns the suites from which CI selects.
 pub fn short() -> Vec<TestSuite> {
     let suite = |name: &str, minutes| TestSuite::new(name, minutes, &["conformance", name]);
     vec![
@@ -65,7 +67,7 @@ pub fn short() -> Vec<TestSuite> {
 }
 
 /// Returns the suites that run only when named, or in the soak test.
-pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
+fn long(root: &Path) -> Result<Vec<TestSuite>> {
     let mut suites = vec![
         TestSuite::new("differ-all", 8.0, &["differ"]),
         TestSuite::new("kafka-tools-long", 3.0, &["conformance", "kafka-tools", "--part", "long"]),
@@ -112,13 +114,6 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
     suites.extend(["mongodb", "clickhouse", "opensearch"].map(connector_tests));
     suites.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     suites.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
-    Ok(suites)
-}
-
-/// Returns the soak test's suites: all long suites, and the short suites that depend on the seed.
-pub fn soak(root: &Path) -> Result<Vec<TestSuite>> {
-    let mut suites = long(root)?;
-    suites.extend(short().into_iter().filter(|suite| SEEDED_SHORT_SUITES.contains(&&*suite.name)));
     Ok(suites)
 }
 
@@ -268,13 +263,5 @@ mod tests {
         let suites: Vec<TestSuite> = short().into_iter().chain(long).collect();
         let names: BTreeSet<&str> = suites.iter().map(|suite| suite.name.as_str()).collect();
         assert_eq!(names.len(), suites.len());
-    }
-
-    #[test]
-    fn the_soak_includes_the_seeded_short_suites() {
-        let suites = soak(harness::root()).expect("the list of Kafka's tests");
-        for name in SEEDED_SHORT_SUITES {
-            assert!(suites.iter().any(|lane| lane.name == name), "{name}");
-        }
     }
 }

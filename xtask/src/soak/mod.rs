@@ -1,5 +1,4 @@
-//! `cargo xtask soak`: runs the long test suites and the seeded tests with new seeds, for a given
-//! time.
+//! `cargo xtask soak`: runs the short and the long test suites with new seeds, for a given time.
 //!
 //! Suites run one at a time, so the command that reproduces a failure runs the suite under the same
 //! load.
@@ -38,7 +37,7 @@ pub struct Options {
 
 /// Runs suites until the time limit, and returns an error if any of them failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let suites = suite::select(suites::soak(root)?, &options.suites)?;
+    let suites = suite::select(suites::all(root)?, &options.suites)?;
     let history_file = cache_directory()?.join(HISTORY_FILE);
     let history = History::load(&history_file).unwrap_or_else(|error| {
         eprintln!(

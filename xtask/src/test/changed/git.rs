@@ -22,6 +22,11 @@ pub fn base(root: &Path, since: Option<&str>) -> Result<String> {
     Ok(merge_base.map_or_else(|_| "HEAD".to_owned(), |commit| commit.trim().to_owned()))
 }
 
+/// Returns whether `revision` exists and is `HEAD` or one of its ancestors.
+pub fn is_ancestor(root: &Path, revision: &str) -> bool {
+    git(root, &["merge-base", "--is-ancestor", "--end-of-options", revision, "HEAD"]).is_ok()
+}
+
 /// Returns the untracked files and the files that differ from `base`. A renamed file appears under both names.
 pub fn changed_files(root: &Path, base: &str) -> Result<BTreeSet<PathBuf>> {
     let mut files = paths(root, &["diff", "-z", "--name-only", "--no-renames", base, "--"])?;

@@ -1,11 +1,11 @@
 //! `cargo xtask test --changed`: finds the targets that the changed files can affect.
 
-mod git;
+pub mod git;
 mod references;
 mod selection;
 #[cfg(test)]
 mod tests;
-mod workspace;
+pub mod workspace;
 
 use std::collections::BTreeSet;
 use std::path::Path;
