@@ -25,6 +25,23 @@ jobs:
     needs: version
     uses: ./.github/workflows/test.yml
 
+  # Without a base commit, the job above runs every short suite.
+  previous-manual:
+    needs: version
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: rust:1.100.1-bookworm
+      # The examples run in private namespaces.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - uses: ./.github/actions/linux-suites
+      - run: .ci/run release-check --only manual
+
   package:
     needs: version
     strategy:
@@ -62,7 +79,7 @@ jobs:
           if-no-files-found: error
 
   image:
-    needs: [test, package]
+    needs: [test, previous-manual, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -99,7 +99,7 @@ enum UnixTask {
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
     Platforms(platforms::Options),
-    /// Check licenses, workflows, and the packaging, documentation, features and interfaces of the public crates
+    /// Check licenses, workflows, the public crates and the previous release's manual, and run all short suites
     ReleaseCheck(release_check::Options),
 
     // `lint` and the suites of `clients` run these subcommands.
@@ -120,9 +120,9 @@ enum UnixTask {
     /// after each event
     #[command(hide = true)]
     Life(life::Options),
-    /// Run an earlier release's client suites, manual and connector configurations against this build
+    /// Run the examples of the previous release's manual against this build
     #[command(hide = true)]
-    PreviousRelease(previous_release::Options),
+    PreviousRelease(previous_release::manual::Options),
     /// Run nodes against Azure Blob Storage and Google Cloud Storage emulators
     #[command(hide = true)]
     Clouds,
@@ -177,7 +177,7 @@ fn run_unix_task(
         UnixTask::Gen(options) => generate::run(root, &options),
         UnixTask::Faults(options) => faults::run(root, &options),
         UnixTask::Life(options) => life::run(root, &options),
-        UnixTask::PreviousRelease(options) => previous_release::run(root, &options),
+        UnixTask::PreviousRelease(options) => previous_release::manual::run(root, &options),
         UnixTask::Clouds => clouds::run(root),
         UnixTask::Docs => docs::run(root),
         UnixTask::Lint => lint::run(root),

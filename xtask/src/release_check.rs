@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
@@ -14,9 +14,8 @@ use serde::Deserialize;
 use crate::clients::{self, suites};
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};
-use crate::releases::{self, PREVIOUS_RELEASE};
-
-const SEMVER_CHECKS: &str = "cargo-semver-checks@0.51.0";
+use crate::previous_release::{interfaces, manual};
+use crate::releases;
 
 /// Options for `cargo xtask release-check`.
 #[derive(Debug, clap::Args)]
@@ -27,9 +26,6 @@ pub struct Options {
     /// First check that this Git tag is `v` followed by the workspace's version
     #[arg(long)]
     tag: Option<String>,
-    /// The release that the public crates must stay compatible with
-    #[arg(long, value_name = "COMMIT", default_value = PREVIOUS_RELEASE)]
-    release: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
@@ -44,8 +40,10 @@ enum Step {
     Doc,
     /// Clippy on the public crates with no features, and with each feature alone
     Features,
-    /// The interfaces of the public crates, compared with the previous release
+    /// Breaking changes in the public crates, which the changelog must announce
     Interfaces,
+    /// The examples of the previous release's manual, whose differences the changelog must announce
+    Manual,
     /// Every short suite, including those that CI has omitted
     Suites,
 }
@@ -79,7 +77,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         let name = format!("{step:?}").to_lowercase();
         println!("== {name}");
         let step_start = Instant::now();
-        let result = run_step(root, *step, &metadata, &options.release);
+        let result = run_step(root, *step, &metadata);
         if let Err(error) = &result {
             println!("FAILED  {name}: {error:#}");
         }
@@ -108,7 +106,7 @@ fn metadata(root: &Path) -> Result<String> {
     stdout_of(&mut cargo(root, &["metadata", "--no-deps", "--format-version", "1"]))
 }
 
-fn run_step(root: &Path, step: Step, metadata: &str, release: &str) -> Result<()> {
+fn run_step(root: &Path, step: Step, metadata: &str) -> Result<()> {
     match step {
         Step::Deny => {
             // Advisories are skipped: they need the network, and the results can change without a
@@ -134,51 +132,20 @@ fn run_step(root: &Path, step: Step, metadata: &str, release: &str) -> Result<()
             )
         }
         Step::Features => check_features(root, &public_crates(metadata)?),
-        Step::Interfaces => check_interfaces(root, &public_crates(metadata)?, release),
+        Step::Interfaces => check_interfaces(root, &public_crates(metadata)?),
+        Step::Manual => manual::run(root, &manual::Options::default()),
         Step::Suites => clients::run_suites(root, suites::short(), None, clients::DEFAULT_JOBS),
     }
 }
 
-/// Compares each crate that a release has published with its current version.
-fn check_interfaces(root: &Path, crates: &[Crate], release: &str) -> Result<()> {
-    let baseline = releases::sources(root, release)?;
+fn check_interfaces(root: &Path, crates: &[Crate]) -> Result<()> {
+    let baseline = releases::previous_sources(root)?;
     let released = public_crates(&metadata(&baseline)?)?;
-    for Crate { name, .. } in &released {
-        ensure!(crates.iter().any(|item| item.name == *name), "{name} is no longer published");
-    }
-    let directory = harness::cache_directory()?.join("cargo-semver-checks");
-    let mut install = cargo(root, &["install", "--quiet", "--locked", SEMVER_CHECKS, "--root"]);
-    commands::run(install.arg(&directory))?;
-    let old = write_interfaces(&baseline, &released)?;
-    let new = write_interfaces(root, &released)?;
-    let mut failures = Vec::new();
-    for Crate { name, .. } in &released {
-        println!("{name}");
-        let file = format!("{}.json", name.replace('-', "_"));
-        let mut check = Command::new(directory.join("bin/cargo-semver-checks"));
-        // Without a release type, a step from 0.3 to 0.4 is a major one, which may break anything.
-        check.args(["semver-checks", "--release-type", "minor"]);
-        check.arg("--baseline-rustdoc").arg(old.join(&file));
-        check.arg("--current-rustdoc").arg(new.join(&file));
-        if commands::run(&mut check).is_err() {
-            failures.push(name.as_str());
-        }
-    }
-    ensure!(failures.is_empty(), "the interfaces of {} have changed", failures.join(", "));
-    Ok(())
+    interfaces::check(root, &names(crates), &baseline, &names(&released))
 }
 
-/// Writes rustdoc's JSON for each crate, and returns the directory. `cargo-semver-checks` would
-/// compile the dependencies again for every crate.
-fn write_interfaces(sources: &Path, crates: &[Crate]) -> Result<PathBuf> {
-    const FLAGS: &str = "-Z unstable-options --output-format json --document-private-items \
-                         --document-hidden-items --cap-lints allow";
-    let target = sources.join("target/interfaces");
-    let arguments = ["doc", "--quiet", "--locked", "--no-deps", "--all-features", "--target-dir"];
-    let mut doc = releases::cargo(sources, &arguments);
-    doc.arg(&target).env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", FLAGS);
-    commands::run(&mut with_crates(doc, crates))?;
-    Ok(target.join("doc"))
+fn names(crates: &[Crate]) -> Vec<&str> {
+    crates.iter().map(|item| item.name.as_str()).collect()
 }
 
 /// Returns a command for `program`. Each package provides a program of the same name, from `PATH`

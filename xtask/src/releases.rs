@@ -1,4 +1,4 @@
-//! The sources of earlier releases, taken from Git.
+//! The sources and the binary of the previous release, taken from Git.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,18 +10,18 @@ use harness::target_directory;
 use crate::commands;
 
 /// Commit of the last release.
-pub const PREVIOUS_RELEASE: &str = "bbac4e3fa";
+const PREVIOUS_RELEASE: &str = "bbac4e3fa";
 
-/// Returns a directory with the sources of a commit, and extracts them on first use.
-pub fn sources(root: &Path, commit: &str) -> Result<PathBuf> {
+/// Returns a directory with the sources of the last release, and extracts them on first use.
+pub fn previous_sources(root: &Path) -> Result<PathBuf> {
     let releases = target_directory(root).join("releases");
-    let directory = releases.join(commit);
+    let directory = releases.join(PREVIOUS_RELEASE);
     if !directory.exists() {
         fs::create_dir_all(&releases)?;
         let staging = tempfile::tempdir_in(&releases)?;
         let archive = staging.path().join("sources.tar");
         let mut git = Command::new("git");
-        git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(commit);
+        git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(PREVIOUS_RELEASE);
         commands::run(&mut git).context("hint: a shallow clone needs `git fetch --unshallow`")?;
         let extracted = staging.path().join("sources");
         tar::Archive::new(fs::File::open(archive)?).unpack(&extracted)?;
@@ -39,14 +39,12 @@ pub fn cargo(sources: &Path, arguments: &[&str]) -> Command {
 
 /// Returns the last release's binary, building it on first use.
 pub fn previous_binary(root: &Path) -> Result<PathBuf> {
-    let sources = sources(root, PREVIOUS_RELEASE)?;
-    // `previous-release` replaces the binary in the target directory, so a copy is kept.
-    let binary = sources.join("ottla");
+    let sources = previous_sources(root)?;
+    let binary = sources.join("target/debug/ottla");
     if !binary.exists() {
         println!("== building the last release, {PREVIOUS_RELEASE}");
         let arguments = ["build", "--quiet", "--package", "ottla-cli", "--bin", "ottla"];
         commands::run(&mut cargo(&sources, &arguments))?;
-        fs::copy(sources.join("target/debug/ottla"), &binary)?;
     }
     Ok(binary)
 }

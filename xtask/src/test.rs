@@ -5,9 +5,9 @@
 //! `cargo xtask clients`. With `--changed`, only the targets that the changed files can affect are
 //! built and run.
 
-pub mod binaries;
+mod binaries;
 pub mod changed;
-pub mod process;
+mod process;
 mod runner;
 mod skips;
 

@@ -7,10 +7,15 @@ import os
 
 import pytest
 
+import differences
 from harness import BINARY, OttlaProcess, Processes, run
 from pages import ROOT, blocks
 
 PATIENCE = 120
+
+
+def pytest_terminal_summary(terminalreporter):
+    differences.write_report(terminalreporter.stats)
 
 
 class Place(Processes):

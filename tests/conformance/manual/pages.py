@@ -1,9 +1,12 @@
 """Sections of the manual, and their blocks of code."""
 
+import os
 import re
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[3]
+# The sources whose manual is followed. Its setup scripts and its list of guides belong to it.
+ROOT = Path(os.environ.get("OTTLA_RELEASE_SOURCES") or Path(__file__).resolve().parents[3])
+SUITE = ROOT / "tests/conformance/manual"
 
 
 def section(page, title):

@@ -7,13 +7,16 @@ import subprocess
 import sys
 from pathlib import Path
 
+import differences
 from examples import Step, matches, parse
 from harness import BINARY, TIMEOUT_SECONDS, attempts
-from pages import ROOT
+from pages import ROOT, SUITE
 
-SETUP = Path(__file__).parent / "setup"
+SETUP = SUITE / "setup"
 # How long a command is repeated until it prints the expected output.
 RETRY_SECONDS = float(os.environ.get("OTTLA_TEST_RETRY_SECONDS", "60"))
+# The same limit for an example that is likely to differ.
+SHORT_RETRY_SECONDS = RETRY_SECONDS / 6
 
 
 class Terminal:
@@ -77,7 +80,7 @@ class Terminal:
             self.take(page, step)
 
     def take(self, page, step):
-        location = f"docs/{page}:{step.line}"
+        location = os.path.normpath(f"docs/{page}") + f":{step.line}"
         script = f"ottla sql -e {shlex.quote(step.code)}" if step.action == "sql" else step.code
         if step.action == "after":
             self.follow(step.name)
@@ -102,9 +105,11 @@ class Terminal:
         """Repeats a hidden command or a command with output, because most results take a moment to appear."""
         is_repeated = step.output is not None or step.action == "run"
         results = []
-        for _ in attempts(RETRY_SECONDS if is_repeated else 0):
+        seconds = SHORT_RETRY_SECONDS if differences.is_likely(location) else RETRY_SECONDS
+        for _ in attempts(seconds if is_repeated else 0):
             status, output = attempt()
             if (status != 0) == ("fails" in step.options) and (step.output is None or matches(output, step)):
+                differences.unchanged.add(location)
                 return
             results.append(f"status {status}:\n{output}")
-        raise AssertionError(f"{location}:\n{step.code}\nexpected:\n{step.output}\nfirst attempt, {results[0]}\nlast attempt, {results[-1]}")
+        differences.add(location, f"{step.code}\nexpected:\n{step.output}\nfirst attempt, {results[0]}\nlast attempt, {results[-1]}")

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 from examples import Step, matches, parse
-from pages import ROOT
+from pages import ROOT, SUITE
 from terminal import Terminal
 
 DOCS = ROOT / "docs"
-NOT_GUIDES = {line.split()[0] for line in (Path(__file__).parent / "not-guides.txt").read_text().splitlines() if line[:1].isalpha()}
+NOT_GUIDES = {line.split()[0] for line in (SUITE / "not-guides.txt").read_text().splitlines() if line[:1].isalpha()}
 PAGES = {str(path.relative_to(DOCS)) for pattern in ("*.md", "connectors/*.md") for path in DOCS.glob(pattern)}
 
 

@@ -85,7 +85,7 @@ fn long(root: &Path) -> Result<Vec<TestSuite>> {
         ),
         TestSuite::xtask("life", 4.5, &["life", "--minutes", "3"]),
         TestSuite::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
-        TestSuite::xtask("previous-release", 25.0, &["previous-release"]),
+        TestSuite::xtask("previous-release", 5.0, &["previous-release"]),
         TestSuite::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
         TestSuite::new("streams", 5.0, &["streams", "--records", "20000"]),
         TestSuite::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),

@@ -1,109 +1,149 @@
-//! The tests of earlier releases that are expected to fail, and why.
+//! The list of differences from the previous release, each with the changelog entry that announces it.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 const LIST: &str = "tests/conformance/released/differences.txt";
+const CHANGELOG: &str = "CHANGELOG.md";
 
-/// The only acceptable reasons for a difference. The list describes them.
-const KINDS: [&str; 3] = ["corrects", "lifts", "keeps"];
+/// The check that finds a difference.
+#[derive(Clone, Copy)]
+pub enum Check {
+    Manual,
+    Crate,
+}
 
-/// The listed failures of one release, as pairs of a part and a test.
-pub struct Differences(BTreeSet<(String, String)>);
+impl Check {
+    /// Returns the start of the check's lines in the list.
+    fn prefix(self) -> &'static str {
+        match self {
+            Check::Manual => "manual ",
+            Check::Crate => "crate ",
+        }
+    }
+}
+
+/// The listed differences of one check.
+pub struct Differences {
+    check: Check,
+    pub listed: BTreeSet<String>,
+}
 
 impl Differences {
-    pub fn read(root: &Path, release: &str) -> Result<Differences> {
-        Differences::parse(&fs::read_to_string(root.join(LIST))?, release)
+    /// Reads the list, and fails if it quotes an entry that the changelog lacks.
+    pub fn read(root: &Path, check: Check) -> Result<Differences> {
+        let list = fs::read_to_string(root.join(LIST)).context(LIST)?;
+        let changelog = fs::read_to_string(root.join(CHANGELOG)).context(CHANGELOG)?;
+        Differences::parse(&list, &changelog, check).context(LIST)
     }
 
-    /// Parses paragraphs that consist of `KIND: REASON` and lines of the form `RELEASE PART TEST`.
-    fn parse(text: &str, release: &str) -> Result<Differences> {
+    fn parse(list: &str, changelog: &str, check: Check) -> Result<Differences> {
+        let entries = entries(changelog);
         let mut listed = BTreeSet::new();
-        for paragraph in text.split("\n\n") {
-            let mut lines = paragraph.lines().filter(|line| !line.starts_with('#'));
+        for paragraph in list.split("\n\n") {
+            let mut lines = paragraph.trim().lines().filter(|line| !line.starts_with('#'));
             let Some(heading) = lines.next() else { continue };
-            let kind = heading.split_once(": ").map(|(kind, _)| kind);
+            let quote = heading
+                .strip_prefix("changelog: ")
+                .with_context(|| format!("expected `changelog: ENTRY` before `{heading}`"))?;
+            let count = entries.iter().filter(|entry| entry.starts_with(quote)).count();
             ensure!(
-                kind.is_some_and(|kind| KINDS.contains(&kind)),
-                "{LIST}: `{heading}` must start with one of {KINDS:?} and give a reason"
+                count == 1,
+                "expected one entry in {CHANGELOG} to start with \"{quote}\", found {count}"
             );
             for line in lines {
-                let [commit, part, test] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else {
-                    bail!("{LIST}: `{line}` must have the form RELEASE PART TEST");
-                };
-                if commit == release {
-                    listed.insert((part.to_owned(), test.to_owned()));
-                }
+                ensure!(
+                    [Check::Manual, Check::Crate].iter().any(|any| line.starts_with(any.prefix())),
+                    "expected `{line}` to start with `manual` or `crate`"
+                );
+                listed.extend(line.strip_prefix(check.prefix()).map(str::to_owned));
             }
         }
-        Ok(Differences(listed))
+        Ok(Differences { check, listed })
     }
 
-    /// Prints each failure and each listed test that has not failed, and returns the number of
-    /// mismatches with the list.
-    pub fn print_comparison(&self, part: &str, failures: &BTreeSet<&str>) -> u64 {
-        let listed = self.0.iter().filter(|(own, _)| own == part).map(|(_, test)| test.as_str());
-        let listed: BTreeSet<&str> = listed.collect();
-        let mut mismatches = 0;
-        for test in listed.union(failures) {
-            if !listed.contains(test) {
-                println!("not ok {part} {test}: it fails, and {LIST} does not explain why");
-                mismatches += 1;
-            } else if !failures.contains(test) {
-                println!("not ok {part} {test}: it does not fail, so remove it from {LIST}");
-                mismatches += 1;
-            } else {
-                println!("listed {part} {test}");
+    /// Prints the differences, and returns an error unless they are exactly the listed ones.
+    pub fn compare(&self, found: &BTreeSet<String>) -> Result<()> {
+        let prefix = self.check.prefix();
+        for name in found.intersection(&self.listed) {
+            println!("in the changelog: {prefix}{name}");
+        }
+        let mut errors = Vec::new();
+        for (names, advice) in [
+            (
+                found - &self.listed,
+                "the changelog does not announce these differences; fix them, or add them to",
+            ),
+            (&self.listed - found, "these differences do not occur; remove them from"),
+        ] {
+            if !names.is_empty() {
+                errors.push(format!("{advice} {LIST}:"));
+                errors.extend(names.iter().map(|name| format!("{prefix}{name}")));
             }
         }
-        mismatches
+        ensure!(errors.is_empty(), "{}", errors.join("\n"));
+        Ok(())
     }
 }
 
-/// Returns the names of the failed tests in the output of Rust's, Python's, Go's, Node.js's or the
-/// project's own test runner.
-pub fn failed_tests(output: &str) -> BTreeSet<&str> {
-    output.lines().filter_map(failed_test).collect()
-}
-
-fn failed_test(line: &str) -> Option<&str> {
-    if let Some(rest) = line.strip_prefix("test ") {
-        rest.strip_suffix(" ... FAILED")
-    } else if let Some(rest) = line.strip_prefix("FAILED ").or(line.strip_prefix("ERROR test_")) {
-        rest.split(" - ").next()
-    } else if let Some(rest) = line.strip_prefix("--- FAIL: ") {
-        rest.split(' ').next()
-    } else {
-        line.strip_prefix("not ok ")?.split_once("- ").map(|(_, name)| name)
-    }
+/// Returns the list items and table rows of the changelog's first release, each on one line.
+fn entries(changelog: &str) -> Vec<String> {
+    let release = changelog.split("\n## ").nth(1).unwrap_or_default().replace("\n  ", " ");
+    let entries =
+        release.lines().filter_map(|line| line.strip_prefix("- ").or(line.strip_prefix("| ")));
+    entries.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_failures_of_every_runner_are_found() {
-        let output = "test a::b ... FAILED\ntest c ... ok\nFAILED test_d.py::e[1] - assert 0\n\
-                      --- FAIL: TestF (0.1s)\nnot ok 3 - g h\nnot ok - i\nok - j";
-        let expected = ["TestF", "a::b", "g h", "i", "test_d.py::e[1]"];
-        assert_eq!(Vec::from_iter(failed_tests(output)), expected);
+    const CHANGELOG: &str = "# Changelog\n\n## 2.0\n\nSummary.\n\n### Changes\n\n\
+                             - SQL: a query\n  is rejected.\n- SQL: a view is new.\n\n\
+                             | A null is kept. | None |\n\n## 1.0\n\n- Tools: old.\n";
+
+    fn parse(list: &str) -> Result<Differences> {
+        Differences::parse(list, CHANGELOG, Check::Manual)
     }
 
     #[test]
-    fn failures_must_equal_the_list_of_the_release() {
-        let text = "# comment\n\nlifts: a reason\nold kcat a\nolder kcat b";
-        let differences = Differences::parse(text, "old").unwrap();
-        assert_eq!(differences.print_comparison("kcat", &["a"].into()), 0);
-        assert_eq!(differences.print_comparison("kcat", &["b"].into()), 2);
-        assert!(Differences::parse("prefers: a reason\nold kcat a", "old").is_err());
+    fn a_difference_must_quote_one_entry_of_this_release() {
+        for (quote, is_valid) in [
+            ("SQL: a query is rejected", true),
+            ("A null", true),
+            ("SQL: a", false),
+            ("SQL: a table", false),
+            ("is rejected", false),
+            ("Summary", false),
+            ("Tools: old", false),
+        ] {
+            assert_eq!(
+                parse(&format!("changelog: {quote}\nmanual a")).is_ok(),
+                is_valid,
+                "{quote}"
+            );
+        }
+        assert!(parse("manual a").is_err());
+        assert!(parse("changelog: A null\nmanuals a").is_err());
     }
 
     #[test]
-    fn the_list_is_valid() {
-        Differences::read(harness::root(), "").unwrap();
+    fn the_differences_must_equal_those_listed_for_the_check() {
+        let differences = parse("# Note\n\nchangelog: A null\nmanual a\ncrate b\n").unwrap();
+        let compare = |found: &str| {
+            let found = found.split_whitespace().map(str::to_owned).collect();
+            differences.compare(&found).map_err(|error| error.to_string())
+        };
+        assert_eq!(compare("a"), Ok(()));
+        assert!(compare("a b").unwrap_err().ends_with(&format!("add them to {LIST}:\nmanual b")));
+        assert!(compare("").unwrap_err().ends_with(&format!("remove them from {LIST}:\nmanual a")));
+    }
+
+    #[test]
+    fn the_list_quotes_the_changelog() {
+        Differences::read(harness::root(), Check::Manual).unwrap();
     }
 }

@@ -43,7 +43,7 @@ impl Binary {
     }
 
     /// Returns the command that runs all of its tests.
-    pub fn command(&self) -> Command {
+    fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         command.stdin(Stdio::null());
