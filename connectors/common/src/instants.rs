@@ -1,16 +1,12 @@
 //! Parses and formats ISO 8601 timestamps. Performs no I/O.
 
+use ottla_connect_api::data::instants::{MS_NS, parse_ns};
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
 /// Parses an ISO 8601 timestamp to epoch milliseconds. The zone is required; the fraction is
 /// optional and may have any length.
 pub fn parse_instant(text: &str) -> Option<i64> {
-    let (seconds, rest) = text.split_once('.').unwrap_or((text, ""));
-    let zone = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
-    let fraction = format!("{:0<3}", &rest[..rest.len() - zone.len()]);
-    let pattern = Pattern::new("uuuu-MM-dd'T'HH:mm:ssX").ok()?;
-    let whole = pattern.parse(&format!("{seconds}{zone}")).ok()?.utc_ms()?;
-    whole.checked_add(fraction[..3].parse().ok()?)
+    parse_ns(text)?.div_euclid(MS_NS).try_into().ok()
 }
 
 /// Formats epoch milliseconds like `java.time.Instant`.

@@ -119,10 +119,14 @@ pub fn clock_text(time_of_day_us: i64) -> String {
 
 /// Converts a timestamp to an ISO string in UTC with `digits` fractional digits.
 pub fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
-    if text.ends_with("infinity") {
-        return Some(text.to_owned());
+    Some(zoned_timestamp_text(timestamp_us(text)?, digits))
+}
+
+/// Formats microseconds since the Unix epoch like [`zoned_timestamp`].
+pub fn zoned_timestamp_text(us: i64, digits: usize) -> String {
+    if matches!(us, i64::MIN | i64::MAX) {
+        return timestamp_text(us);
     }
-    let us = timestamp_us(text)?;
     let date = DateTime::from_ms(us.div_euclid(DAY_US) * DAY_MS);
     let time_of_day = us.rem_euclid(DAY_US);
     let fraction = match digits {
@@ -130,7 +134,7 @@ pub fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
         digits => format!(".{}", &format!("{:06}", time_of_day % SECOND_US)[..digits.min(6)]),
     };
     let clock = clock(time_of_day);
-    Some(format!("{}T{clock}{fraction}Z", date.local_date_text()))
+    format!("{}T{clock}{fraction}Z", date.local_date_text())
 }
 
 /// Converts an ISO timestamp with a time zone to PostgreSQL's syntax, in which years are unsigned.

@@ -36,7 +36,7 @@ mod calls;
 
 use crate::config::{ConfigDef, ConfigKey, ConfigType, DefaultValue, Importance, Properties};
 use crate::connector::SourceRecord;
-use crate::convert::{Converter as _, JsonConverter};
+use crate::convert::{Converter as _, JsonConverter, parse_keeping_digits};
 use crate::data::SchemaAndValue;
 use crate::error::ConnectError;
 use crate::json::Json;
@@ -403,7 +403,7 @@ impl Codec {
     /// # Errors
     /// Fails if the line is not a valid request.
     pub fn parse_request(&self, line: &str) -> Result<Request, ConnectError> {
-        let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
+        let json = parse_keeping_digits(line).map_err(|error| invalid(&error))?;
         if json.get("poll").is_some() {
             return Ok(Request::Poll);
         }
@@ -447,7 +447,7 @@ impl Codec {
     /// # Errors
     /// Fails if the line is not a valid response.
     pub fn parse_answer(&self, line: &str) -> Result<Answer, ConnectError> {
-        let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
+        let json = parse_keeping_digits(line).map_err(|error| invalid(&error))?;
         if let Some(error) = json.get("error") {
             let message = text(error, "message")?;
             return Ok(Answer::Failed(match flag(error, "retriable") {

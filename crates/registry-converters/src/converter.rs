@@ -188,14 +188,16 @@ impl<F: Format> RegistryConverter<F> {
         schema: Option<&Arc<Schema>>,
     ) -> Result<(), ConnectError> {
         let failed = |error: Error| self.failed("serialize", topic, &error);
-        let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(schema)?);
+        let typed = schema.and_then(|schema| evolution::without_untyped(schema));
+        let written = typed.as_ref().or(schema);
+        let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(written)?);
         let registration = Registration {
             format: &self.format,
             settings: &self.writing,
             registry: &self.registry,
             topic,
         };
-        let resolved = registration.resolve(schema.map(Arc::as_ref), &described).await;
+        let resolved = registration.resolve(written.map(Arc::as_ref), &described).await;
         let subject = format!("the schema for {}", self.describe(topic));
         if let (Err(error), Some(known)) = (&resolved, self.writer(topic, schema))
             && error.is_outage()
@@ -210,7 +212,7 @@ impl<F: Format> RegistryConverter<F> {
         warnings::resolve(&subject);
         let (registered, evolved) = resolved.map_err(failed)?;
         // Only Avro's encoding depends on whether a field is optional.
-        let evolved = evolved.filter(|_| F::TYPE == SchemaType::Avro);
+        let evolved = evolved.filter(|_| F::TYPE == SchemaType::Avro).or(typed);
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();

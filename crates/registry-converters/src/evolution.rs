@@ -134,11 +134,29 @@ pub fn relaxed(schema: &Schema, latest: &Schema) -> Schema {
     schema
 }
 
-/// Copies a value, giving its structs the corresponding parts of a [`relaxed`] schema.
+/// Removes the [untyped](Schema::is_untyped) fields, or returns `None` if there are none. The
+/// registry would reject the real type of such a field later, and a reader that knows the field
+/// reads null without it.
+pub fn without_untyped(schema: &Schema) -> Option<Arc<Schema>> {
+    let mut typed = schema.clone();
+    typed.fields.retain(|field| !field.schema.is_untyped());
+    let mut is_changed = typed.fields.len() < schema.fields.len();
+    for inner in typed.fields.iter_mut().map(|field| &mut field.schema).chain(&mut typed.element) {
+        if let Some(changed) = without_untyped(inner) {
+            *inner = changed;
+            is_changed = true;
+        }
+    }
+    is_changed.then(|| Arc::new(typed))
+}
+
+/// Copies a value, giving its structs the corresponding parts of a [`relaxed`] schema, or of one
+/// [`without_untyped`] fields.
 pub fn with_schema(value: &Value, schema: &Arc<Schema>) -> Value {
     match (value, &schema.element) {
         (Value::Struct(record), _) if schema.repeats().is_none() => {
-            let fields = record.values.iter().zip(&schema.fields);
+            let typed = record.fields().filter(|(field, _)| !field.schema.is_untyped());
+            let fields = typed.map(|(_, value)| value).zip(&schema.fields);
             let values = fields.map(|(value, field)| with_schema(value, &field.schema)).collect();
             Value::Struct(Struct { schema: Arc::clone(schema), values })
         }
@@ -234,6 +252,23 @@ mod tests {
         migrate::<JsonSchema>(Policy::Lenient);
         let text = migrate::<Protobuf>(Policy::Strict);
         assert!(text.contains("total = 3;") && text.contains("count = 6;"), "{text}");
+    }
+
+    #[test]
+    fn untyped_fields_are_not_written() {
+        let typed = event(&["#id", "note"]);
+        let mut event = event(&["#id", "unknown?", "note"]);
+        let Value::Struct(envelope) = &mut event.value else { panic!("expected a struct") };
+        let Value::Struct(row) = &mut envelope.values[1] else { panic!("expected a row") };
+        let unknown = Arc::make_mut(&mut Arc::make_mut(&mut row.schema).fields[1].schema);
+        unknown.parameters.push((ottla_connect_api::data::UNTYPED.to_owned(), "true".to_owned()));
+        let row = Arc::clone(&row.schema);
+        for field in &mut Arc::make_mut(&mut envelope.schema).fields {
+            field.schema = Arc::clone(&row);
+        }
+        let schema = without_untyped(&envelope.schema).expect("a field is untyped");
+        assert_eq!(with_schema(&event.value, &schema), typed.value);
+        assert_eq!(without_untyped(&schema), None);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
+pub(crate) use self::numbers::parse_keeping_digits;
 use self::reading::{Defaults, Reading, VALUE_BYTES};
 pub use self::reading::{check_json_size, content_bytes};
 use super::{Converter, converter_type};
@@ -75,6 +76,7 @@ pub struct JsonConverter {
     with_schemas: bool,
     decimals_as_numbers: bool,
     embeds_undeclared: bool,
+    has_plain_variable_decimals: bool,
     defaults: Defaults,
     /// `schema.content`.
     schema: Option<Arc<Schema>>,
@@ -115,6 +117,7 @@ impl JsonConverter {
             with_schemas: settings.flag("schemas.enable"),
             decimals_as_numbers: settings.string("decimal.format").eq_ignore_ascii_case("NUMERIC"),
             embeds_undeclared: false,
+            has_plain_variable_decimals: false,
             defaults,
             schema,
             written: Mutex::default(),
@@ -136,6 +139,7 @@ impl JsonConverter {
             with_schemas: false,
             decimals_as_numbers,
             embeds_undeclared: false,
+            has_plain_variable_decimals: false,
             defaults: Defaults::UnlessNullable,
             schema: None,
             written,
@@ -154,6 +158,13 @@ impl JsonConverter {
     #[must_use]
     pub fn embedding_undeclared(self) -> Self {
         Self { embeds_undeclared: true, ..self }
+    }
+
+    /// Writes Debezium's `VariableScaleDecimal` as a number, instead of as an object with its scale
+    /// and its bytes.
+    #[must_use]
+    pub fn with_plain_variable_decimals(self) -> Self {
+        Self { has_plain_variable_decimals: true, ..self }
     }
 
     fn schema_text(&self, schema: &Arc<Schema>) -> Result<String, ConnectError> {
@@ -341,6 +352,11 @@ impl JsonConverter {
                 ));
             }
             (Some(logical::TIME | logical::TIMESTAMP), Value::Date(ms)) => (*ms).into(),
+            _ if self.has_plain_variable_decimals
+                && let Some((unscaled, scale)) = long_decimal::variable(value) =>
+            {
+                Json::Number(long_decimal::text(unscaled, scale))
+            }
             (_, Value::String(text)) if self.embeds_undeclared && schema.is_undeclared() => {
                 // A transform may have replaced the JSON text.
                 return Ok(Json::parse_exact(text).ok());
@@ -394,6 +410,12 @@ impl Converter for JsonConverter {
             return Err(ConnectError::data(NO_ENVELOPE));
         }
         check_json_size(bytes)?;
+        if !self.with_schemas
+            && self.schema.is_none()
+            && let Ok(exact) = Json::parse_exact(bytes)
+        {
+            return self.read_with(&exact, &Reading::new(self.defaults, Some(bytes.len())));
+        }
         let json = Json::parse_first(bytes).map_err(|error| {
             let message =
                 "Converting byte[] to Kafka Connect data failed due to serialization error: ";
@@ -547,7 +569,7 @@ pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value,
 }
 
 /// Converts JSON to a value of `schema`, whose enclosing structs are in `scope`. Without a schema,
-/// integers become int64 and other numbers become doubles.
+/// a number becomes an int64, a double or a decimal, whichever keeps its digits.
 fn to_value(
     schema: Option<&Arc<Schema>>,
     json: &Json,
@@ -684,7 +706,10 @@ fn schemaless(json: &Json, reading: &Reading) -> Result<Value, ConnectError> {
         Json::Null => Value::Null,
         Json::Boolean(flag) => Value::Boolean(*flag),
         Json::Integer(number) => Value::Int64(*number),
-        Json::Double(_) | Json::Number(_) => numbers::schemaless(json)?,
+        Json::Double(_) | Json::Number(_) => {
+            reading.needs_digits.set(true);
+            numbers::schemaless(json)?
+        }
         Json::String(text) => Value::String(text.clone()),
         Json::Array(items) => Value::Array(
             items.iter().map(|item| schemaless(item, reading)).collect::<Result<_, _>>()?,
@@ -815,6 +840,31 @@ mod tests {
         assert_eq!(plain.to_bytes("", &plain.to_value("", Some(&hash)).unwrap()), Ok(Some(hash)));
         assert!(read(&[], "null", &"1".repeat(40)).is_err());
         assert_eq!(read(&[], "null", "100000000000000000000").as_deref(), Ok("1.0E20"));
+    }
+
+    #[test]
+    fn a_number_without_a_schema_keeps_its_digits() {
+        let plain = JsonConverter::without_schemas(false);
+        let expansion = "0.1000000000000000055511151231257827021181583404541015625";
+        let padded = format!("1.234567890123456789{}", "0".repeat(30));
+        for (number, expected) in [
+            ("1234567890.123456789012", Some("1234567890.123456789012")),
+            ("0.10000000000000000001", Some("0.10000000000000000001")),
+            ("-9007199254740993.0", Some("-9007199254740993.0")),
+            (&padded, Some("1.234567890123456789")),
+            (&format!("0.{}", "3".repeat(40)), None),
+            ("1e-400", None),
+            (expansion, Some("0.1")),
+        ] {
+            let value = plain.to_value("", Some(&Bytes::from(number.to_owned())));
+            let written = value.ok().and_then(|value| plain.to_bytes("", &value).unwrap());
+            assert_eq!(written.as_deref(), expected.map(str::as_bytes), "{number}");
+            assert_eq!(read(&[], "null", number).ok().as_deref(), expected, "{number}");
+        }
+        for double in ["0.30000000000000004", "19.990000000000000000", "-0.0", "1e300", "5e-324"] {
+            let read = plain.to_value("", Some(&Bytes::from(double))).unwrap();
+            assert_eq!(read.value, Value::Float64(double.parse().unwrap()));
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, ch
 use crate::data::SchemaAndValue;
 use crate::error::ConnectError;
 
+pub(crate) use json::parse_keeping_digits;
 pub use json::{JsonConverter, check_json_size, content_bytes, value_of_json};
 
 /// A record header in serialized form.

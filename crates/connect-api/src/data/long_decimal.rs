@@ -5,6 +5,7 @@ use num_bigint::BigInt;
 use ottla_java::decimal;
 
 use super::decimal::Decimal;
+use super::schema::Schema;
 use super::value::Value;
 
 /// Parses a plain number such as `-12.50` at the given scale. Returns `None` if `text` is not a
@@ -25,13 +26,17 @@ pub fn text(bytes: &[u8], scale: i32) -> String {
     decimal::Decimal::new(BigInt::from_signed_bytes_be(bytes), scale).plain()
 }
 
+/// Returns true for the schema of Debezium's `VariableScaleDecimal`.
+pub fn is_variable(schema: &Schema) -> bool {
+    // The Protobuf converter omits the package by default.
+    schema.is("io.debezium.data.VariableScaleDecimal") || schema.is("VariableScaleDecimal")
+}
+
 /// Returns the unscaled integer and the scale of Debezium's `VariableScaleDecimal`, or `None` for
 /// any other value.
 pub fn variable(value: &Value) -> Option<(&[u8], i32)> {
     let Value::Struct(number) = value else { return None };
-    // The Protobuf converter omits the package by default.
-    let name = number.schema.name.as_deref()?;
-    if name.trim_start_matches("io.debezium.data.") != "VariableScaleDecimal" {
+    if !is_variable(&number.schema) {
         return None;
     }
     match (number.get("value")?, number.get("scale")?) {

@@ -2,6 +2,7 @@
 
 pub mod calendar;
 mod decimal;
+pub mod instants;
 pub mod java_text;
 pub mod long_decimal;
 pub mod repeated;
@@ -11,5 +12,5 @@ mod value;
 
 pub use decimal::Decimal;
 pub(crate) use schema::OPTIONAL_STRING;
-pub use schema::{Field, SCALE, Schema, SchemaType, TYPES, UNDECLARED, logical};
+pub use schema::{Field, SCALE, Schema, SchemaType, TYPES, UNDECLARED, UNTYPED, logical};
 pub use value::{SchemaAndValue, Struct, Value};

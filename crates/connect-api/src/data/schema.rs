@@ -98,6 +98,9 @@ pub const SCALE: &str = "scale";
 /// The schema parameter that marks the JSON text of a property that its record's JSON Schema does
 /// not declare.
 pub const UNDECLARED: &str = "ottla.connect.undeclared";
+/// The schema parameter that marks a null or an empty array whose real type is unknown. Nothing may
+/// derive a lasting type, such as a column's, from this schema.
+pub const UNTYPED: &str = "ottla.connect.untyped";
 
 /// The type and metadata of a value. Records share schemas by reference.
 #[derive(Clone, Debug, PartialEq)]
@@ -203,6 +206,11 @@ impl Schema {
     /// Returns whether the schema has the parameter [`UNDECLARED`].
     pub fn is_undeclared(&self) -> bool {
         self.parameters.iter().any(|(name, _)| name == UNDECLARED)
+    }
+
+    /// Returns whether the schema has the parameter [`UNTYPED`].
+    pub fn is_untyped(&self) -> bool {
+        self.parameters.iter().any(|(name, _)| name == UNTYPED)
     }
 
     /// Returns a decimal's scale, or `None` if the parameter is missing or invalid.

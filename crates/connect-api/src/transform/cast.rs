@@ -171,7 +171,10 @@ fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Val
     if value.is_null() {
         return Ok(Value::Null);
     }
-    let from = schema.map(|schema| schema.kind).or_else(|| value.kind()).ok_or_else(|| {
+    // Schemaless JSON has a decimal for a number that no other type can hold.
+    let own =
+        if matches!(value, Value::Decimal(_)) { Some(SchemaType::Bytes) } else { value.kind() };
+    let from = schema.map(|schema| schema.kind).or(own).ok_or_else(|| {
         let class = value.java_class();
         ConnectError::data(format!(
             "Cast transformation was passed a value of type {class} which is not supported by Connect's data API"
@@ -278,6 +281,11 @@ mod tests {
             (Value::Float64(f64::NAN), SchemaType::Int64, None),
             (Value::Float64(1e39), SchemaType::Float32, None),
             (Value::Float64(0.5), SchemaType::Boolean, Some(Value::Boolean(true))),
+            (
+                Value::Decimal("0.50".parse().unwrap()),
+                SchemaType::Float64,
+                Some(Value::Float64(0.5)),
+            ),
             (text("1e999"), SchemaType::Float64, None),
             (text("Yes"), SchemaType::Boolean, Some(Value::Boolean(true))),
             (text("0"), SchemaType::Boolean, Some(Value::Boolean(false))),

@@ -7,6 +7,7 @@ use super::side::{
 use super::{REPLACE_NULL, Transform, replace_null};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 use crate::data::calendar::{self, DAY_MS};
+use crate::data::instants::{MS_NS, epoch_ns};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Value, logical};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
@@ -107,8 +108,12 @@ impl TimestampConverter {
         Schema { optional, ..schema }
     }
 
-    fn convert(&self, value: &Value, from: Option<TimestampType>) -> Result<Value, ConnectError> {
-        let from = match (from, value) {
+    fn convert(&self, value: &Value, schema: Option<&Schema>) -> Result<Value, ConnectError> {
+        // Debezium's types state their unit or format, so the settings apply only to the output.
+        if let Some(ns) = schema.and_then(|schema| epoch_ns(schema, value)) {
+            return self.write(ns);
+        }
+        let from = match (schema.map(timestamp_type).transpose()?, value) {
             (_, Value::Null) => return Ok(Value::Null),
             (Some(from), _) => from,
             (None, Value::Date(_)) => TimestampType::Timestamp,
@@ -121,14 +126,19 @@ impl TimestampConverter {
                 )));
             }
         };
-        let ms = self.read(value, from)?;
+        self.write(i128::from(self.read(value, from)?) * MS_NS)
+    }
+
+    fn write(&self, ns: i128) -> Result<Value, ConnectError> {
+        let narrow = |time: i128| i64::try_from(time).map_err(|_| overflow());
+        let ms = narrow(ns.div_euclid(MS_NS))?;
         Ok(match self.to {
             TimestampType::Text => {
                 Value::String(calendar::format(ms, &self.format).map_err(ConnectError::data)?)
             }
             TimestampType::Unix => Value::Int64(match self.precision.as_str() {
-                "nanoseconds" => scaled(ms, 1_000_000)?,
-                "microseconds" => scaled(ms, 1000)?,
+                "nanoseconds" => narrow(ns)?,
+                "microseconds" => narrow(ns.div_euclid(1000))?,
                 "seconds" => ms / 1000,
                 _ => ms,
             }),
@@ -157,7 +167,7 @@ impl TimestampConverter {
             (TimestampType::Unix, Value::Int64(number)) => Ok(match self.precision.as_str() {
                 "nanoseconds" => number / 1_000_000,
                 "microseconds" => number / 1000,
-                "seconds" => scaled(*number, 1000)?,
+                "seconds" => number.checked_mul(1000).ok_or_else(overflow)?,
                 _ => *number,
             }),
             (
@@ -172,10 +182,8 @@ impl TimestampConverter {
     }
 }
 
-/// Converts a Unix time to a finer unit.
-fn scaled(time: i64, factor: i64) -> Result<i64, ConnectError> {
-    let overflow = || ConnectError::data("The timestamp is out of range for unix.precision");
-    time.checked_mul(factor).ok_or_else(overflow)
+fn overflow() -> ConnectError {
+    ConnectError::data("The timestamp is out of range for unix.precision")
 }
 
 fn timestamp_type(schema: &Schema) -> Result<TimestampType, ConnectError> {
@@ -206,7 +214,7 @@ impl Transform for TimestampConverter {
                 SchemaAndValue { schema: None, value: Value::Map(entries) }
             }
             Some(schema) if self.field.is_empty() => {
-                let value = self.convert(value, Some(timestamp_type(schema)?))?;
+                let value = self.convert(value, Some(schema))?;
                 SchemaAndValue::new(self.schema(schema.optional), value)
             }
             Some(schema) => {
@@ -219,7 +227,7 @@ impl Transform for TimestampConverter {
                 for (field, value) in old.fields() {
                     let value = field_value(&field.schema, value, self.replace_null);
                     if field.name == self.field {
-                        values.push(self.convert(&value, Some(timestamp_type(&field.schema)?))?);
+                        values.push(self.convert(&value, Some(&field.schema))?);
                         fields.push(Field::new(&field.name, self.schema(field.schema.optional)));
                     } else {
                         values.push(value);
@@ -234,5 +242,33 @@ impl Transform for TimestampConverter {
             }
         };
         Ok(Some(self.side.replace(record, converted)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::instants::{MICRO_TIMESTAMP, ZONED_TIMESTAMP};
+
+    #[test]
+    fn debezium_timestamps_are_read_in_their_own_unit() {
+        let us = 1_709_210_096_123_456;
+        let text = |text: &str| Value::String(text.to_owned());
+        let zoned = text("2024-02-29T12:34:56.123456Z");
+        for (name, input) in [(MICRO_TIMESTAMP, Value::Int64(us)), (ZONED_TIMESTAMP, zoned)] {
+            for (target, setting, expected) in [
+                ("Timestamp", ("format", ""), Value::Date(us / 1000)),
+                ("string", ("format", "yyyy-MM-dd HH:mm"), text("2024-02-29 12:34")),
+                ("unix", ("unix.precision", "microseconds"), Value::Int64(us)),
+                ("unix", ("unix.precision", "seconds"), Value::Int64(us / 1_000_000)),
+            ] {
+                let pairs = [("target.type", target), setting];
+                let properties = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
+                let transform = create(Side::Value, &properties.into()).unwrap();
+                let schema = Schema::new(input.kind().unwrap()).named(name);
+                let record = ConnectRecord::new("t", SchemaAndValue::new(schema, input.clone()));
+                assert_eq!(transform.apply(record).unwrap().unwrap().value.value, expected);
+            }
+        }
     }
 }

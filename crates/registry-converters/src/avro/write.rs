@@ -183,7 +183,9 @@ pub fn anything(input: &Value) -> Result<Json, ConnectError> {
             };
             ("map", Json::Array(entries.iter().map(entry).collect::<Result<_, ConnectError>>()?))
         }
-        Value::Struct(_) | Value::Decimal(_) | Value::Date(_) => {
+        // No numeric field keeps the digits.
+        Value::Decimal(number) => ("string", Json::Text(number.to_string())),
+        Value::Struct(_) | Value::Date(_) => {
             let class = input.java_class();
             return Err(ConnectError::data(format!(
                 "Unknown Java type for schemaless data: {class}"

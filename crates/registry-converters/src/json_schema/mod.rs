@@ -129,12 +129,11 @@ impl Format for JsonSchema {
         data: &[u8],
     ) -> Result<SchemaAndValue, ConnectError> {
         let budget = Budget::for_json(data).map_err(read::too_large)?;
-        let Some(schema) = schema else {
-            let json = Json::parse(data).map_err(ConnectError::data)?;
-            return Ok(SchemaAndValue { schema: None, value: value_of_json(None, &json)? });
-        };
         // A double would round the digits of a decimal.
         let json = Json::parse_exact(data).map_err(ConnectError::data)?;
+        let Some(schema) = schema else {
+            return Ok(SchemaAndValue { schema: None, value: value_of_json(None, &json)? });
+        };
         let model = model_of(writer)?;
         let mut reader = read::Reader {
             model,
@@ -385,5 +384,13 @@ mod tests {
             let format = JsonSchema::new(&Properties::from([(name.to_owned(), value.to_owned())]));
             assert_eq!(format.writer.value(Some(&schema), &Value::Null), Ok(Some(expected)));
         }
+    }
+
+    #[test]
+    fn a_long_fraction_keeps_its_digits_if_the_schema_allows_everything() {
+        let any = ParsedSchema::parse(SchemaType::Json, "{}", &[], true).expect("valid");
+        let number = "0.12345678901234567890123";
+        let read = JsonSchema::new(&Properties::new()).read(&any, &[], None, number.as_bytes());
+        assert_eq!(read.expect("a number").to_string(), number);
     }
 }

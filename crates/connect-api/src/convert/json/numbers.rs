@@ -8,6 +8,9 @@ use crate::data::{SchemaType, Value};
 use crate::error::ConnectError;
 use crate::json::Json;
 
+/// Maximum number of significant digits in the exact value of a double.
+const BINARY_DIGITS_MAX: usize = 767;
+
 /// Returns the error for a number that a type cannot represent.
 pub fn unfit(json: &Json, kind: SchemaType) -> ConnectError {
     let kind = kind.name();
@@ -52,14 +55,66 @@ pub fn float(json: &Json) -> Result<Option<f32>, ConnectError> {
     }
 }
 
-/// Reads a number without a schema that is not a 64-bit integer. A larger integer becomes a decimal
-/// unless a double has the same digits, because different IDs would otherwise become equal.
+/// Reads a number without a schema. It becomes a decimal if an integer or a double would change its
+/// digits.
 pub fn schemaless(json: &Json) -> Result<Value, ConnectError> {
-    let keeps_digits = |number: &f64| match json {
-        Json::Number(digits) => digits.contains(['.', 'e', 'E']) || number.to_string() == *digits,
-        _ => true,
-    };
-    let exact = || json.to_string().parse().ok().map(Value::Decimal);
-    let number = double(json)?.filter(keeps_digits).map(Value::Float64).or_else(exact);
-    number.ok_or_else(|| unfit(json, SchemaType::Int64))
+    if let Some(number) = json.as_i64() {
+        return Ok(Value::Int64(number));
+    }
+    let unfit = || unfit(json, SchemaType::Float64);
+    let nearest = double(json)?.ok_or_else(unfit)?;
+    let Json::Number(text) = json else { return Ok(Value::Float64(nearest)) };
+    if keeps_digits(nearest, text) {
+        return Ok(Value::Float64(nearest));
+    }
+    // Java's `new BigDecimal(0.1)` prints all digits of the binary value.
+    let is_expansion = || has_same_digits(text, &format!("{nearest:.BINARY_DIGITS_MAX$e}"));
+    let is_plain_fraction = text.contains('.') && !text.contains(['e', 'E']);
+    let unpadded = if is_plain_fraction { text.trim_end_matches('0') } else { text };
+    match text.parse().or_else(|()| unpadded.trim_end_matches('.').parse()) {
+        // An underflow could have any scale.
+        Ok(decimal) if nearest != 0.0 => Ok(Value::Decimal(decimal)),
+        _ if is_expansion() => Ok(Value::Float64(nearest)),
+        _ => Err(unfit()),
+    }
+}
+
+/// Like [`Json::parse`], but a number stays a [`Json::Number`] if a double would change its digits.
+pub fn parse_keeping_digits(text: &str) -> Result<Json, String> {
+    let mut json = Json::parse_exact(text)?;
+    narrow(&mut json);
+    Ok(json)
+}
+
+fn narrow(json: &mut Json) {
+    match json {
+        Json::Number(text) => {
+            if let Ok(number) = text.parse() {
+                *json = Json::Integer(number);
+            } else if text.contains(['.', 'e', 'E'])
+                && let Ok(number) = text.parse()
+                && keeps_digits(number, text)
+            {
+                *json = Json::Double(number);
+            }
+        }
+        Json::Array(items) => items.iter_mut().for_each(narrow),
+        Json::Object(members) => members.iter_mut().for_each(|(_, member)| narrow(member)),
+        _ => {}
+    }
+}
+
+/// Returns true if the double that is nearest to `text` is printed as the same number.
+fn keeps_digits(nearest: f64, text: &str) -> bool {
+    (nearest.is_normal() && text.len() <= f64::DIGITS as usize)
+        || (nearest.is_finite() && has_same_digits(text, &format!("{nearest:e}")))
+}
+
+/// Compares the significant digits of two numbers.
+fn has_same_digits(one: &str, other: &str) -> bool {
+    fn digits(text: &str) -> impl Iterator<Item = u8> {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or(text);
+        mantissa.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit)
+    }
+    digits(one).eq(digits(other))
 }

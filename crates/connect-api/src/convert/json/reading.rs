@@ -37,7 +37,7 @@ impl Defaults {
 
 pub struct Reading {
     pub defaults: Defaults,
-    /// Whether an exact type was read from a double, which may have lost digits in parsing.
+    /// Whether a number that must be exact may have lost digits in parsing.
     pub needs_digits: Cell<bool>,
     limit: usize,
     spent: Cell<usize>,

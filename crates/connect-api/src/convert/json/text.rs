@@ -19,7 +19,7 @@ impl JsonConverter {
     ) -> Result<(), ConnectError> {
         match (schema.map(|schema| (schema.kind, schema)), value) {
             (Some((SchemaType::Struct, schema)), Value::Struct(record))
-                if schema.takes(&record.schema) =>
+                if schema.takes(&record.schema) && !self.has_plain_variable_decimals =>
             {
                 out.push('{');
                 for (index, (field, value)) in record.fields().enumerate() {

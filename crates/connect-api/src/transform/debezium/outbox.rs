@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use fancy_regex::Regex;
 
-use super::payload::PayloadReader;
+use super::payload::{PayloadReader, Typeless};
 use super::{event, field, mode, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, Properties, checks, invalid};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
@@ -14,6 +14,9 @@ use crate::record::{ConnectRecord, Header};
 use crate::transform::Transform;
 use crate::transform::routers::{expand, whole_match};
 use crate::transform::side::Side;
+
+const NULLS: &str = "table.json.payload.null.behavior";
+const EMPTY_ARRAYS: &str = "table.json.payload.empty.array.behavior";
 
 pub fn config() -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
@@ -57,17 +60,19 @@ pub fn config() -> ConfigDef {
         .or("true"),
         flag("table.expand.json.payload", "Whether to parse the payload as JSON."),
         key(
-            "table.json.payload.null.behavior",
-            "How to handle nulls in a JSON payload: ignore, or optional_bytes to keep them.",
+            NULLS,
+            "How to handle nulls in a JSON payload: ignore or optional_bytes. If it is not set, they \
+             are kept without a type.",
         )
-        .or("ignore")
-        .check(|name, value| checks::one_of_any_case(name, value, &["ignore", "optional_bytes"])),
+        .or_null()
+        .check(|name, value| unset_or(name, value, &["ignore", "optional_bytes"])),
         key(
-            "table.json.payload.empty.array.behavior",
-            "How to handle empty arrays in a JSON payload: ignore or optional_string.",
+            EMPTY_ARRAYS,
+            "How to handle empty arrays in a JSON payload: ignore or optional_string. If it is not \
+             set, they are kept without a type.",
         )
-        .or("ignore")
-        .check(|name, value| checks::one_of_any_case(name, value, &["ignore", "optional_string"])),
+        .or_null()
+        .check(|name, value| unset_or(name, value, &["ignore", "optional_string"])),
         flag("route.tombstone.on.empty.payload", "Write a tombstone for an empty payload."),
         key(
             "table.op.invalid.behavior",
@@ -77,6 +82,13 @@ pub fn config() -> ConfigDef {
         .check(|name, value| checks::one_of_any_case(name, value, &["warn", "error", "fatal"])),
         unsupported_setting("table.field.event.schema.version"),
     ])
+}
+
+fn unset_or(name: &str, value: &ConfigValue, choices: &[&str]) -> Result<(), String> {
+    match value {
+        ConfigValue::Null => Ok(()),
+        _ => checks::one_of_any_case(name, value, choices),
+    }
 }
 
 /// Where an additional column goes in the output record.
@@ -128,6 +140,11 @@ struct Outbox {
 
 pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>, ConnectError> {
     let settings = config().parse(properties)?;
+    let typeless = |name| match settings.text(name) {
+        None => Typeless::Marked,
+        Some(choice) if choice.eq_ignore_ascii_case("ignore") => Typeless::Omitted,
+        Some(_) => Typeless::Typed,
+    };
     Ok(Box::new(Outbox {
         id: settings.string("table.field.event.id"),
         key: settings.string("table.field.event.key"),
@@ -144,9 +161,8 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
         needs_all: mode(&settings, "table.field.additional.missing") == "error"
             && mode(&settings, "table.fields.additional.error.on.missing") != "false",
         json: settings.flag("table.expand.json.payload").then(|| PayloadReader {
-            keeps_nulls: mode(&settings, "table.json.payload.null.behavior") != "ignore",
-            keeps_empty_arrays: mode(&settings, "table.json.payload.empty.array.behavior")
-                != "ignore",
+            nulls: typeless(NULLS),
+            empty_arrays: typeless(EMPTY_ARRAYS),
         }),
         has_tombstones: settings.flag("route.tombstone.on.empty.payload"),
         rejects_updates: mode(&settings, "table.op.invalid.behavior") == "fatal",
@@ -374,6 +390,23 @@ mod tests {
         assert_eq!(name.as_deref(), Some("s.public.outbox.order.Value"));
         let by_null = create(CLASS, &[("route.by.field", "aggregateid")]).expect("valid");
         assert!(by_null.apply(record).is_err(), "a null route must not produce a topic name");
+    }
+
+    #[test]
+    fn nulls_and_empty_arrays_are_omitted_only_on_request() {
+        let expand = ("table.expand.json.payload", "true");
+        let all = r#"{"a":null,"b":[],"c":1}"#;
+        for (pairs, expected, untyped_count) in [
+            (&[expand][..], all, 2),
+            (&[expand, (NULLS, "optional_bytes"), (EMPTY_ARRAYS, "optional_string")], all, 0),
+            (&[expand, (NULLS, "ignore"), (EMPTY_ARRAYS, "ignore")], r#"{"c":1}"#, 0),
+        ] {
+            let SchemaAndValue { schema, value } = routed(pairs, written(all)).unwrap().value;
+            let converter = crate::convert::JsonConverter::without_schemas(false);
+            assert_eq!(converter.to_json(schema.as_deref(), &value).unwrap().to_string(), expected);
+            let fields = &schema.as_ref().unwrap().fields;
+            assert_eq!(fields.iter().filter(|one| one.schema.is_untyped()).count(), untyped_count);
+        }
     }
 
     #[test]

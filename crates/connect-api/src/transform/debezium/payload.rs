@@ -1,15 +1,33 @@
 //! Parses a JSON outbox payload and infers its schema.
 
-use crate::convert::check_json_size;
-use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
+use crate::convert::{check_json_size, parse_keeping_digits};
+use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, UNTYPED, Value};
 use crate::json::Json;
 
-/// Parses payloads. Connect has no type for null or an empty array, so such members are omitted
-/// unless the configuration keeps them.
+/// The handling of a null or an empty array, which does not reveal its type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Typeless {
+    Omitted,
+    /// A null has the type bytes, and an empty array holds strings.
+    Typed,
+    /// Like `Typed`, but the schema is marked as [`UNTYPED`].
+    Marked,
+}
+
+impl Typeless {
+    fn field(self, mut schema: Schema, value: Value) -> Option<(Schema, Value)> {
+        if self == Typeless::Marked {
+            schema.parameters.push((UNTYPED.to_owned(), "true".to_owned()));
+        }
+        (self != Typeless::Omitted).then_some((Schema { optional: true, ..schema }, value))
+    }
+}
+
+/// Parses payloads.
 #[derive(Clone, Copy, Debug)]
 pub struct PayloadReader {
-    pub keeps_nulls: bool,
-    pub keeps_empty_arrays: bool,
+    pub nulls: Typeless,
+    pub empty_arrays: Typeless,
 }
 
 impl PayloadReader {
@@ -17,7 +35,7 @@ impl PayloadReader {
     /// returned unchanged.
     pub fn read(self, column: &str, payload: SchemaAndValue) -> SchemaAndValue {
         let text = payload.value.as_str().filter(|text| check_json_size(text.as_bytes()).is_ok());
-        let json = text.and_then(|text| Json::parse(text.as_bytes()).ok());
+        let json = text.and_then(|text| parse_keeping_digits(text).ok());
         let json = json.filter(|json| matches!(json, Json::Object(_) | Json::Array(_)));
         match json.and_then(|json| self.inferred(column, &json)) {
             Some((schema, value)) => SchemaAndValue::new(schema, value),
@@ -29,18 +47,20 @@ impl PayloadReader {
     fn inferred(self, name: &str, json: &Json) -> Option<(Schema, Value)> {
         let plain = |kind, value| Some((Schema::optional(kind), value));
         match json {
-            Json::Null if self.keeps_nulls => plain(SchemaType::Bytes, Value::Null),
-            Json::Null => None,
+            Json::Null => self.nulls.field(Schema::new(SchemaType::Bytes), Value::Null),
             Json::Boolean(flag) => plain(SchemaType::Boolean, Value::Boolean(*flag)),
             Json::Integer(number) => match i32::try_from(*number) {
                 Ok(number) => plain(SchemaType::Int32, Value::Int32(number)),
                 Err(_) => plain(SchemaType::Int64, Value::Int64(*number)),
             },
             Json::Double(number) => plain(SchemaType::Float64, Value::Float64(*number)),
-            // No numeric type keeps the digits of an integer beyond 64 bits.
+            // No numeric type keeps the digits of a long fraction, or of an integer beyond 64 bits.
             Json::Number(digits) => plain(SchemaType::String, Value::String(digits.clone())),
             Json::String(text) => plain(SchemaType::String, Value::String(text.clone())),
-            Json::Array(items) if items.is_empty() && !self.keeps_empty_arrays => None,
+            Json::Array(items) if items.is_empty() => {
+                let schema = Schema::array(Schema::optional(SchemaType::String).into());
+                self.empty_arrays.field(schema, Value::Array(Vec::new()))
+            }
             Json::Array(items) => {
                 let items: Vec<Option<(Schema, Value)>> = items
                     .iter()
@@ -96,6 +116,8 @@ fn merged(left: &Schema, right: &Schema) -> Option<Schema> {
             }
             Some(Schema { fields, ..left.clone() })
         }
+        (Array, Array) if left.is_untyped() => Some(right.clone()),
+        (Array, Array) if right.is_untyped() => Some(left.clone()),
         (Array, Array) => {
             let element = merged(left.element.as_ref()?, right.element.as_ref()?)?;
             Some(Schema { element: Some(element.into()), ..left.clone() })
@@ -131,9 +153,11 @@ fn with_schema(schema: &Schema, value: Value) -> Value {
 mod tests {
     use super::*;
 
-    fn read(keeps: bool, text: &str) -> String {
-        let reader = PayloadReader { keeps_nulls: keeps, keeps_empty_arrays: keeps };
-        reader.read("payload", SchemaAndValue::string(text)).value.to_string()
+    const READER: PayloadReader =
+        PayloadReader { nulls: Typeless::Marked, empty_arrays: Typeless::Marked };
+
+    fn read(text: &str) -> String {
+        READER.read("payload", SchemaAndValue::string(text)).value.to_string()
     }
 
     #[test]
@@ -141,26 +165,31 @@ mod tests {
         let text = r#"{"items":[{"n":1},{"n":5000000000,"s":"x"},null],"mixed":[1,"a"]}"#;
         let expected =
             r#"Struct{items=[Struct{n=1}, Struct{n=5000000000,s=x}, null],mixed=[1,"a"]}"#;
-        assert_eq!(read(false, text).replace(", ", ","), expected.replace(", ", ","));
+        assert_eq!(read(text).replace(", ", ","), expected.replace(", ", ","));
     }
 
     #[test]
-    fn nulls_and_empty_arrays_are_omitted_by_default() {
-        let reader = |keeps| PayloadReader { keeps_nulls: keeps, keeps_empty_arrays: keeps };
-        let names = |keeps| {
-            let payload = SchemaAndValue::string(r#"{"a":null,"b":[],"c":1}"#);
-            let schema = reader(keeps).read("payload", payload).schema.expect("a schema");
-            schema.fields.iter().map(|field| field.name.clone()).collect::<Vec<_>>().join("")
-        };
-        assert_eq!((names(false), names(true)), ("c".to_owned(), "abc".to_owned()));
-        assert_eq!(read(false, "no JSON"), "no JSON");
+    fn an_empty_array_takes_the_type_of_its_neighbors() {
+        let payload = SchemaAndValue::string(r#"[{"a":[]},{"a":[1]},{"a":[]}]"#);
+        let schema = READER.read("payload", payload).schema.expect("a schema");
+        let field = &schema.element.as_ref().expect("an array").fields[0].schema;
+        assert!(!field.is_untyped());
+        assert_eq!(field.element.as_ref().map(|element| element.kind), Some(SchemaType::Int32));
+    }
+
+    #[test]
+    fn long_fractions_and_other_text_are_unchanged() {
+        assert_eq!(
+            read(r#"{"a":0.1234567890123456789,"b":1.50}"#),
+            "Struct{a=0.1234567890123456789,b=1.5}"
+        );
+        assert_eq!(read("no JSON"), "no JSON");
     }
 
     #[test]
     fn payload_with_too_many_values_stays_a_string() {
-        let reader = PayloadReader { keeps_nulls: false, keeps_empty_arrays: false };
         let text = format!("[{}0]", "0,".repeat(3_000_000));
-        let payload = reader.read("payload", SchemaAndValue::string(text.as_str()));
+        let payload = READER.read("payload", SchemaAndValue::string(text.as_str()));
         assert!(payload.value.as_str().is_some());
     }
 }
