@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::instants::epoch_ms;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal};
 use ottla_connect_api::json::Json;
 
@@ -175,6 +176,13 @@ impl RowEncoder {
             Value::Bytes(bytes) => {
                 write_string(out, bytes);
                 return Ok(());
+            }
+            // The server parses no time of day for these types.
+            Value::String(_)
+                if matches!(kind, ColumnType::Date | ColumnType::Date32)
+                    && let Some(ms) = schema.and_then(|schema| epoch_ms(schema, value)) =>
+            {
+                self.time(column, kind, Timestamp { ticks: ms, digits: 3 })
             }
             Value::String(text) => match scalars::check_string(kind, text, self.allowed) {
                 Err(Mismatch::Scale) => self.truncate(column, kind, text),
@@ -366,6 +374,13 @@ mod tests {
             written(&mut encoder, "DateTime64(3)", micros, time).unwrap();
             assert_eq!(encoder.truncated_fields.len(), count);
         }
+    }
+
+    #[test]
+    fn a_date_column_gets_the_day_of_a_zoned_timestamp() {
+        let zoned = r#""type":"string","name":"io.debezium.time.ZonedTimestamp""#;
+        let row = written(&mut RowEncoder::default(), "Date", zoned, r#""2024-02-29T12:00:00.1Z""#);
+        assert_eq!(row.as_deref(), Ok(r#"{"c":"2024-02-29"}"#));
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! Converts a record's value to a document. Performs no I/O.
 //!
 //! The output matches JsonConverter's, except that decimals become numbers, maps may become lists
-//! of entries, and a day becomes milliseconds in a field that is mapped as a date.
+//! of entries, and days and microseconds are converted for a field that is mapped as a date.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::calendar::DAY_MS;
+use ottla_connect_api::data::instants::{MICRO_TIMESTAMP, epoch_ms};
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connectors_common::time::zoned_timestamp_text;
 
 use crate::config::SinkConfig;
 use crate::keys::Vendor;
@@ -47,7 +49,7 @@ impl<'a> DocumentBuilder<'a> {
             schema => self.converter.to_json(schema, value)?,
         };
         if self.config.targets.is_stream {
-            self.add_timestamp(&mut document, record.timestamp)?;
+            self.add_timestamp(&mut document, record)?;
         }
         Ok(document)
     }
@@ -72,6 +74,16 @@ impl<'a> DocumentBuilder<'a> {
             (Value::Date(ms), ..) if is_date() => Json::Integer(*ms),
             (Value::Int32(days), ..) if schema.is(DEBEZIUM_DATE) && is_date() => {
                 Json::Integer(i64::from(*days) * DAY_MS)
+            }
+            // The server would read a number as milliseconds.
+            (Value::Int64(us), ..) if schema.is(MICRO_TIMESTAMP) && is_date() => {
+                zoned_timestamp_text(*us, 6).into()
+            }
+            (Value::Int64(_), ..)
+                if is_date()
+                    && let Some(ms) = epoch_ms(schema, value) =>
+            {
+                Json::Integer(ms)
             }
             (Value::Decimal(number), ..)
                 if number.unscaled.unsigned_abs() < 10_u128.pow(f64::DIGITS) =>
@@ -165,22 +177,23 @@ impl<'a> DocumentBuilder<'a> {
     fn add_timestamp(
         &self,
         document: &mut Json,
-        record_timestamp: Option<i64>,
+        record: &ConnectRecord,
     ) -> Result<(), ConnectError> {
         const KEY: &str = "data.stream.timestamp.field";
         let settings = &self.config.settings;
         let record_timestamp = || {
             let missing = || ConnectError::data("The record has no timestamp for its data stream");
-            record_timestamp.map(Json::Integer).ok_or_else(missing)
+            record.timestamp.map(Json::Integer).ok_or_else(missing)
         };
         let timestamp = match (self.config.vendor, settings.list(KEY)) {
             (Vendor::Confluent, []) => Some(record_timestamp()?),
-            (Vendor::Confluent, fields) => {
-                let found = fields.iter().find_map(|field| document.get(field));
-                found.map(|found| {
-                    found.as_str().map_or_else(|| found.to_string(), str::to_owned).into()
+            (Vendor::Confluent, fields) => fields.iter().find_map(|field| {
+                Some(match document.get(field)? {
+                    text @ Json::String(_) => text.clone(),
+                    _ if let Some(ms) = field_ms(record, field) => ms.to_string().into(),
+                    other => other.to_string().into(),
                 })
-            }
+            }),
             (Vendor::Aiven, _) => {
                 let is_missing =
                     settings.text(KEY) == Some(TIMESTAMP) && document.get(TIMESTAMP).is_none();
@@ -198,6 +211,12 @@ impl<'a> DocumentBuilder<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns a field that has one of Debezium's timestamp types, in milliseconds.
+fn field_ms(record: &ConnectRecord, name: &str) -> Option<i64> {
+    let Value::Struct(row) = &record.value.value else { return None };
+    epoch_ms(row.schema.field(name)?.1, row.get(name)?)
 }
 
 /// Returns the mapping of an object's field, or null. The server nests a name that has dots.
@@ -296,6 +315,12 @@ mod tests {
         ];
         assert_eq!(document(Vendor::Confluent, &confluent[..2], &own), r#"{"@timestamp":1000}"#);
         assert_eq!(document(Vendor::Confluent, &confluent, &other), r#"{"at":6,"@timestamp":"6"}"#);
+        let micros = r#"{"schema":{"type":"struct","fields":[{"field":"at","type":"int64",
+            "name":"io.debezium.time.MicroTimestamp"}]},"payload":{"at":6001}}"#;
+        let value = JsonConverter::with_schemas().read(&Json::parse(micros.as_bytes()).unwrap());
+        let precise = ConnectRecord { value: value.unwrap(), ..other.clone() };
+        let expected = r#"{"at":6001,"@timestamp":"6"}"#;
+        assert_eq!(document(Vendor::Confluent, &confluent, &precise), expected);
         let aiven = [("data.stream.enabled", "true"), ("data.stream.timestamp.field", "at")];
         assert_eq!(document(Vendor::Aiven, &aiven[..1], &own), r#"{"@timestamp":5}"#);
         assert_eq!(document(Vendor::Aiven, &aiven[..1], &other), r#"{"at":6,"@timestamp":1000}"#);

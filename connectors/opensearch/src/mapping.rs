@@ -1,6 +1,7 @@
 //! Derives an index mapping from a record's schema. Performs no I/O.
 
-use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
+use ottla_connect_api::data::instants::{MICRO_TIMESTAMP, ZONED_TIMESTAMP};
+use ottla_connect_api::data::{Schema, SchemaType, logical};
 use ottla_connect_api::json::Json;
 
 use crate::document::DocumentBuilder;
@@ -23,10 +24,12 @@ pub fn properties(documents: &DocumentBuilder<'_>, schema: &Schema) -> Vec<(Stri
     mapped.collect()
 }
 
-/// Returns a field's mapping, or `None` for a list of mixed types, which is left to the server.
+/// Returns a field's mapping, or `None` if its type is unknown or mixed, which is left to the server.
 fn field(documents: &DocumentBuilder<'_>, schema: &Schema) -> Option<Json> {
     let kind = match (schema.name.as_deref(), schema.kind) {
+        _ if schema.is_untyped() => return None,
         (Some(logical::DATE | logical::TIME | logical::TIMESTAMP), _) => "date",
+        (Some(MICRO_TIMESTAMP | ZONED_TIMESTAMP), _) => "date",
         (Some(logical::DECIMAL), _) | (_, SchemaType::Float64) => "double",
         (Some("io.debezium.data.VariableScaleDecimal" | "VariableScaleDecimal"), _) => "double",
         (_, SchemaType::Boolean) => "boolean",
@@ -45,12 +48,16 @@ fn field(documents: &DocumentBuilder<'_>, schema: &Schema) -> Option<Json> {
             )]));
         }
     };
-    let default = documents.default_of(schema).and_then(|default| match default {
-        Value::Date(ms) => Some(Json::Integer(*ms)),
-        default => documents.json(schema, default, &Json::Null).ok(),
-    });
-    let default = default.map(|default| ("null_value", default));
-    Some(Json::object([("type", Json::from(kind))].into_iter().chain(default)))
+    let mut members = vec![("type", Json::from(kind))];
+    let mapping = Json::object(members.clone());
+    let default = documents.default_of(schema);
+    let default = default.and_then(|default| documents.json(schema, default, &mapping).ok());
+    members.extend(default.map(|default| ("null_value", default)));
+    // These types can be infinite. The document keeps such a value, although it is not indexed.
+    if schema.is(MICRO_TIMESTAMP) || schema.is(ZONED_TIMESTAMP) {
+        members.push(("ignore_malformed", true.into()));
+    }
+    Some(Json::object(members))
 }
 
 fn text() -> Json {
@@ -81,5 +88,23 @@ mod tests {
             "parts": {"properties": {"weight": {"type": "float"}}}}"#;
         assert_eq!(Ok(Json::Object(mapped)), Json::parse(expected.as_bytes()));
         assert_eq!(properties(&documents, &Schema::new(SchemaType::String)), []);
+    }
+
+    #[test]
+    fn precise_timestamps_are_dates_and_untyped_fields_have_no_mapping() {
+        use ottla_connect_api::data::{UNTYPED, Value};
+
+        let config = config(Vendor::Aiven, &[]).expect("valid");
+        let documents = DocumentBuilder::new(&config);
+        let schema = Schema::new(SchemaType::Int64).named(MICRO_TIMESTAMP);
+        let mapping = field(&documents, &schema).expect("a mapping");
+        let json = |mapping| documents.json(&schema, &Value::Int64(1_000_001), mapping).unwrap();
+        assert_eq!(json(&mapping), "1970-01-01T00:00:01.000001Z".into());
+        assert_eq!(json(&Json::Null), Json::Integer(1_000_001));
+        let parameters = vec![(UNTYPED.to_owned(), "true".to_owned())];
+        assert_eq!(
+            field(&documents, &Schema { parameters, ..Schema::new(SchemaType::Bytes) }),
+            None
+        );
     }
 }

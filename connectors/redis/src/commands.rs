@@ -139,7 +139,9 @@ fn write_json(
         commands.push("JSON.SET", &[key, b"$", &text(value)]);
         return Ok(());
     }
-    let converter = JsonConverter::without_schemas(false).keeping_nulls(!config.fills_defaults);
+    let converter = JsonConverter::without_schemas(false)
+        .with_plain_variable_decimals()
+        .keeping_nulls(!config.fills_defaults);
     let json = converter.to_json(record.value.schema.as_deref(), value)?;
     let is_sent = |(name, member): &&(String, Json)| match value {
         Value::Struct(row) => !row

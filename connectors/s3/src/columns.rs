@@ -6,6 +6,8 @@ use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_file_formats::parquet::{self, Field, Primitive, TimeUnit, Type};
 use ottla_java::calendar::DAY_MS;
 
+use crate::native::{INSTANT, LOCAL_TIMESTAMP};
+
 const PRECISION: &str = "connect.decimal.precision";
 /// The precision of a decimal whose schema does not specify it.
 const PRECISION_DEFAULT: u32 = 64;
@@ -38,6 +40,9 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
         (SchemaType::Int32, Some(logical::TIME)) => Primitive::Time { unit, is_utc }.into(),
         (SchemaType::Int64, Some(logical::TIMESTAMP)) => {
             Primitive::Timestamp { unit, is_utc }.into()
+        }
+        (SchemaType::Int64, Some(name @ (INSTANT | LOCAL_TIMESTAMP))) => {
+            Primitive::Timestamp { unit: TimeUnit::Microseconds, is_utc: name == INSTANT }.into()
         }
         (SchemaType::Bytes, Some(logical::DECIMAL)) => {
             let precision = schema

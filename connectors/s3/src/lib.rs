@@ -34,6 +34,7 @@ mod existing;
 mod format;
 mod identity;
 mod keys;
+mod native;
 mod object;
 mod partition;
 mod partitioner;

@@ -2,13 +2,15 @@
 
 use md5::{Digest as _, Md5};
 use ottla_connect_api::config::{Settings, invalid};
-use ottla_connect_api::data::Value;
+use ottla_connect_api::data::instants::epoch_ms;
+use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::zone::Zone;
 use ottla_java::calendar::DAY_MS;
 
 use crate::keys::PARTITION_DURATION_MS;
+use crate::native::{INSTANT, LOCAL_TIMESTAMP};
 use crate::time::{PathFormat, ms_of};
 
 /// S3's maximum key length, minus room for the offset and extension.
@@ -128,6 +130,11 @@ impl Partitioner {
         format!("{directory}-{:032x}/", u128::from_be_bytes(destination.into()))
     }
 
+    /// Returns the key of the marker for [native types](crate::native).
+    pub fn native_types_marker(&self, topic: &str) -> String {
+        format!("{}_native-types/{topic}", self.top)
+    }
+
     pub fn is_by_time(&self) -> bool {
         matches!(self.directories, DirectoryLayout::Times(_))
     }
@@ -143,13 +150,11 @@ impl Partitioner {
             Extractor::Record => {
                 record.timestamp.ok_or_else(|| ConnectError::data("the record has no timestamp"))
             }
-            Extractor::Field(path) => {
-                field(&record.value.value, path).and_then(ms_of).ok_or_else(|| {
-                    ConnectError::data(format!(
-                        "the field {path} contains neither milliseconds nor an ISO 8601 timestamp"
-                    ))
-                })
-            }
+            Extractor::Field(path) => field_ms(&record.value, path).ok_or_else(|| {
+                ConnectError::data(format!(
+                    "the field {path} contains neither milliseconds nor an ISO 8601 timestamp"
+                ))
+            }),
         }
     }
 
@@ -290,6 +295,22 @@ fn field_directory(value: &Value, path: &str) -> Result<String, ConnectError> {
         _ => Err(ConnectError::data(format!(
             "the value has no field {path} with an integer, a string or a boolean"
         ))),
+    }
+}
+
+/// Returns the time at a dotted path. A number is in milliseconds, unless its schema has a unit.
+fn field_ms(row: &SchemaAndValue, path: &str) -> Option<i64> {
+    let value = field(&row.value, path)?;
+    let schema = row
+        .schema
+        .as_ref()
+        .and_then(|root| path.split('.').try_fold(root, |outer, name| Some(outer.field(name)?.1)));
+    match (value, schema) {
+        (Value::Int64(us), Some(schema)) if schema.is(INSTANT) || schema.is(LOCAL_TIMESTAMP) => {
+            Some(us.div_euclid(1000))
+        }
+        (Value::Int64(_), Some(schema)) => epoch_ms(schema, value).or_else(|| ms_of(value)),
+        _ => ms_of(value),
     }
 }
 

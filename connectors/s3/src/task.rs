@@ -18,6 +18,7 @@ use ottla_object_store::ObjectStore;
 use crate::access;
 use crate::config::{OnNull, SinkConfig};
 use crate::identity::Identity;
+use crate::native::NativeTypes;
 use crate::object::store_failure;
 use crate::partition::Partition;
 use crate::round::Arrival;
@@ -32,6 +33,7 @@ pub struct S3Task {
     config: SinkConfig,
     store: Arc<dyn ObjectStore>,
     partitions: BTreeMap<SinkPartition, Partition>,
+    native_types: NativeTypes,
     /// Progress in the current batch.
     batch: BTreeMap<SinkPartition, Progress>,
     rejected: Vec<(usize, ConnectError)>,
@@ -66,6 +68,7 @@ impl S3Task {
             config,
             store,
             partitions: BTreeMap::new(),
+            native_types: NativeTypes::default(),
             batch: BTreeMap::new(),
             rejected: Vec::new(),
             grown_bytes: 0,
@@ -136,6 +139,8 @@ impl S3Task {
     ) -> Result<Result<(), ConnectError>, ConnectError> {
         let store = &self.store;
         let config = &mut self.config;
+        let converted = self.native_types.convert(&**store, config, record).await;
+        let record = &*converted.map_err(store_failure)?;
         let partition = self.partitions.entry(partition_of(position)).or_default();
         partition.reset_if_rewound(position);
         if let Some(identity) = &mut partition.identity {

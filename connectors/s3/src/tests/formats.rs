@@ -163,3 +163,56 @@ async fn null_becomes_the_default_only_on_request() {
         assert!(counts[0] < counts[1], "{format}: {counts:?}");
     }
 }
+
+/// Returns a record with the number 19.99 and two timestamps in Debezium's types.
+fn precise_record() -> ConnectRecord {
+    let parts = [("scale", SchemaType::Int32), ("value", SchemaType::Bytes)];
+    let parts = parts.map(|(name, kind)| Field::new(name, Schema::new(kind)));
+    let variable = Schema::structure(parts.into()).named("io.debezium.data.VariableScaleDecimal");
+    let values = vec![Value::Int32(2), Value::Bytes(vec![7, 207].into())];
+    let price = Value::Struct(Struct { schema: Arc::new(variable.clone()), values });
+    let local = Schema::new(SchemaType::Int64).named("io.debezium.time.MicroTimestamp");
+    let zoned = Schema::new(SchemaType::String).named("io.debezium.time.ZonedTimestamp");
+    let fields = vec![
+        ("price", variable, price),
+        ("at", local, Value::Int64(1_709_210_096_123_456)),
+        ("sent", zoned, Value::String("1970-01-01T00:00:00.000001Z".to_owned())),
+    ];
+    record_of(1, fields)
+}
+
+#[tokio::test]
+async fn only_a_new_archive_stores_a_variable_scale_decimal_as_a_number() {
+    for (is_new, expected) in [(true, "19.99"), (false, r#"{"scale":2,"value":"B88="}"#)] {
+        let mut sink = Sink::new("flush.size=1");
+        if !is_new {
+            sink.store.put("topics/t/partition=1/old.json", "{}".into()).await.unwrap();
+        }
+        assert!(sink.put([precise_record()]).await.is_empty());
+        let text = sink.text(&format!("{STEM}.json")).await;
+        assert!(text.starts_with(&format!(r#"{{"price":{expected},"#)), "{text}");
+        assert_eq!(sink.store.keys().contains(&"topics/_native-types/t".to_owned()), is_new);
+    }
+}
+
+#[tokio::test]
+async fn parquet_and_directories_understand_precise_types() {
+    use parquet::Value as Cell;
+    let by_day = "partitioner.class=io.confluent.connect.storage.partitioner.DailyPartitioner \
+        locale=en timezone=UTC timestamp.extractor=RecordField timestamp.field=at flush.size=1";
+    let stem = "topics/t/year=2024/month=02/day=29/t+0+0000000000";
+    let mut sink = Sink::new(&format!("format.class={AVRO} {by_day}"));
+    assert!(sink.put([precise_record()]).await.is_empty());
+    assert!(sink.text(&format!("{stem}.avro")).await.contains("19.99"));
+
+    let mut sink = Sink::new(&format!("format.class={PARQUET} {by_day}"));
+    assert!(sink.put([precise_record()]).await.is_empty());
+    let object = sink.store.get(&format!("{stem}.snappy.parquet")).await.unwrap();
+    let reader = parquet::Reader::new(object).unwrap();
+    for (index, is_utc) in [(1, false), (2, true)] {
+        let kind = parquet::Primitive::Timestamp { unit: parquet::TimeUnit::Microseconds, is_utc };
+        assert_eq!(reader.schema().fields[index].kind, kind.into());
+    }
+    let row = vec![Cell::String("19.99".into()), Cell::Long(1_709_210_096_123_456), Cell::Long(1)];
+    assert_eq!(Vec::from_iter(reader), [Ok(row)]);
+}

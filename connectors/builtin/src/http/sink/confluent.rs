@@ -270,7 +270,9 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
         batch_max: settings.number("batch.max.size").unwrap_or(1).max(1) as usize,
         frame,
         body: if is_json { BodyFormat::Json } else { BodyFormat::Text },
-        json: JsonConverter::without_schemas(true).keeping_nulls(!settings.flag(REPLACE_NULL)),
+        json: JsonConverter::without_schemas(true)
+            .with_plain_variable_decimals()
+            .keeping_nulls(!settings.flag(REPLACE_NULL)),
         on_null: match settings.string("behavior.on.null.values").to_ascii_lowercase().as_str() {
             "log" => OnNull::Log,
             "delete" => OnNull::Delete,
