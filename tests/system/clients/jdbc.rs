@@ -253,7 +253,7 @@ impl TestDatabase<'_> {
     fn read_times_keep_their_meaning_over_a_restart(&self, platform: &mut Platform) {
         let TestDatabase { sql, local, instant, use_utc, .. } = self;
         sql(&format!(
-            "CREATE TABLE past (id int PRIMARY KEY, wall {local} NOT NULL, moment {instant} NOT NULL)"
+            "CREATE TABLE past (id int PRIMARY KEY, wall {local}(3) NOT NULL, moment {instant}(3) NOT NULL)"
         ));
         let insert = |id: u32, time: &str| {
             sql(&format!(

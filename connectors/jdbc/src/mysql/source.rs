@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use ottla_connect_api::data::calendar::DAY_MS;
+use ottla_connect_api::data::instants::{MICRO_TIME, MICRO_TIMESTAMP};
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
 use ottla_connectors_cdc::representations::decimal_schema;
 use ottla_connectors_common::time::{self, DAY_US, SECOND_US};
@@ -19,7 +19,7 @@ use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};
 use super::session::{MySql, cell};
 use crate::source::{
     Clock, ColumnRole, NumericMapping, OpenTransaction, Origin, Row, RowTime, SourceColumn,
-    SourceDialect, TableType, TimeKind,
+    SourceDialect, TableType, TimeKind, has_microseconds,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -222,6 +222,10 @@ fn role_of(column: &Column) -> ColumnRole {
 /// Returns a column's schema, or `None` for types that are omitted from records.
 fn schema_of(column: &Column) -> Option<Schema> {
     let by_sign = |signed, unsigned| if column.is_unsigned() { unsigned } else { signed };
+    let time = |connect, precise| match column.decimals {
+        ..=3 => Schema::logical(connect, 0),
+        _ => Schema { version: Some(1), ..Schema::new(SchemaType::Int64).named(precise) },
+    };
     Some(Schema::new(match column.kind {
         ColumnType::Tiny => by_sign(SchemaType::Int8, SchemaType::Int16),
         ColumnType::Short => by_sign(SchemaType::Int16, SchemaType::Int32),
@@ -237,9 +241,9 @@ fn schema_of(column: &Column) -> Option<Schema> {
             return Some(decimal_schema(column.decimals.into(), precision));
         }
         ColumnType::Date | ColumnType::Year => return Some(Schema::logical(logical::DATE, 0)),
-        ColumnType::Time => return Some(Schema::logical(logical::TIME, 0)),
+        ColumnType::Time => return Some(time(logical::TIME, MICRO_TIME)),
         ColumnType::DateTime | ColumnType::Timestamp => {
-            return Some(Schema::logical(logical::TIMESTAMP, 0));
+            return Some(time(logical::TIMESTAMP, MICRO_TIMESTAMP));
         }
         ColumnType::Char | ColumnType::VarChar | ColumnType::Blob if column.is_binary() => {
             SchemaType::Bytes
@@ -259,21 +263,24 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8], report: impl Fn(&str)) ->
     fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
         std::str::from_utf8(raw).ok()?.parse().ok()
     }
+    let time = |us: i64| {
+        if has_microseconds(schema) { Value::Int64(us) } else { Value::Date(us.div_euclid(1000)) }
+    };
     // The zero date means "no date". A date with a zero month or day has no equivalent either.
     let is_all_zero = || !raw.iter().any(|byte| matches!(byte, b'1'..=b'9'));
     let is_zero = || is_all_zero() || raw.windows(3).any(|part| part == b"-00");
     let no_date = || {
         if !schema.optional {
             report("zero dates or date parts, which are 1970-01-01 in records");
-            return Value::Date(0);
+            return time(0);
         }
         if !is_all_zero() {
             report("dates with a zero month or day, which are null in records");
         }
         Value::Null
     };
-    let date = |ms: Option<i64>| ms.map(Value::Date).or_else(|| is_zero().then(no_date));
-    let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
+    let date = |us: Option<i64>| us.map(time).or_else(|| is_zero().then(no_date));
+    let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_US));
     Some(match (form, schema.kind) {
         (ColumnType::Decimal, _) => {
             long_decimal::value(std::str::from_utf8(raw).ok()?, schema.scale()?)?
@@ -285,16 +292,14 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8], report: impl Fn(&str)) ->
         },
         (ColumnType::Time, _) => {
             let text = std::str::from_utf8(raw).ok()?;
-            let ms = time::time_us(text.trim_start_matches('-'))? / 1000;
-            Value::Date(if text.starts_with('-') { -ms } else { ms })
+            let us = time::time_us(text.trim_start_matches('-'))?;
+            time(if text.starts_with('-') { -us } else { us })
         }
         (ColumnType::Timestamp, _) => {
             let us = MySql::instant_us(std::str::from_utf8(raw).ok()?)?;
-            date((us != 0).then_some(us / 1000))?
+            date((us != 0).then_some(us))?
         }
-        (ColumnType::DateTime, _) => {
-            date(DateTime::parse(raw)?.epoch_us().map(|us| us.div_euclid(1000)))?
-        }
+        (ColumnType::DateTime, _) => date(DateTime::parse(raw)?.epoch_us())?,
         (_, SchemaType::Int8) => Value::Int8(number(raw)?),
         (_, SchemaType::Int16) => Value::Int16(number(raw)?),
         (_, SchemaType::Int32) => Value::Int32(number(raw)?),

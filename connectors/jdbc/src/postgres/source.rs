@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::data::{Schema, SchemaType, Value};
+use ottla_connect_api::data::{Schema, SchemaType, Value, long_decimal};
 use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_postgres::connection::Connection;
 use ottla_connectors_postgres::error::PgError;
@@ -17,7 +17,7 @@ use super::values::in_utc;
 use crate::precision::Precision;
 use crate::source::{
     Clock, ColumnRole, NumericMapping, OpenTransaction, Origin, Position, Row, RowTime,
-    SourceColumn, SourceDialect, TableType, TimeKind,
+    SourceColumn, SourceDialect, TableType, TimeKind, has_microseconds,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -28,7 +28,6 @@ const TIMESTAMPTZ: u32 = 1184;
 const TEXT: u32 = 25;
 /// SQLSTATE for a missing privilege.
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
-const VARIABLE_SCALE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
 const QUOTES: Quotes = Quotes(Some(Postgres::QUOTE));
 
 /// A column of a table or query.
@@ -221,10 +220,15 @@ impl SourceDialect for Postgres {
             keeps_doubles || matches!(numbers, NumericMapping::BestFit | NumericMapping::All);
         let unscaled = if has_doubles { DecimalMode::Double } else { DecimalMode::Precise };
         let known = all.into_iter().filter_map(|column| {
-            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers, unscaled)
-                .or_else(|| kind_of(&self.types, TEXT, -1, numbers, unscaled))?;
-            // Kafka Connect has no type for a decimal whose scale varies.
-            let is_named = !has_doubles && kind.schema.is(VARIABLE_SCALE_DECIMAL);
+            let kind =
+                |id, modifier, time| kind_of(&self.types, id, modifier, numbers, unscaled, time);
+            let kind = kind(column.type_id, column.modifier, TimeMode::Adaptive)
+                .filter(|kind| has_microseconds(&kind.schema))
+                .or_else(|| kind(column.type_id, column.modifier, TimeMode::Connect))
+                .or_else(|| kind(TEXT, -1, TimeMode::Connect))?;
+            // Kafka Connect has no types for microseconds, or for a decimal whose scale varies.
+            let is_named = has_microseconds(&kind.schema)
+                || (!has_doubles && long_decimal::is_variable(&kind.schema));
             let schema = if is_named { (*kind.schema).clone() } else { plain(&kind.schema) };
             let schema = Arc::new(Schema { optional: !column.is_required, ..schema });
             let is_exact_double = schema.kind == SchemaType::Float64
@@ -348,13 +352,14 @@ fn number_type(modifier: i32, numbers: NumericMapping) -> Option<&'static str> {
     }
 }
 
-/// Returns a column's converter, using Kafka Connect's types for dates and times.
+/// Returns a column's converter.
 fn kind_of(
     types: &PgTypes,
     id: u32,
     modifier: i32,
     numbers: NumericMapping,
     unscaled: DecimalMode,
+    time: TimeMode,
 ) -> Option<ColumnConverter> {
     let is_numeric = is_numeric(types, id);
     let is_open = is_numeric && numeric(modifier).is_none();
@@ -366,7 +371,7 @@ fn kind_of(
     let modes = Modes {
         // Without a declared scale, no single scale fits all rows.
         decimal: if is_open { unscaled } else { DecimalMode::Precise },
-        time: TimeMode::Connect,
+        time,
         binary: BinaryMode::Bytes,
         text_intervals: true,
         with_unknown: false,

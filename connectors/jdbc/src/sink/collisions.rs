@@ -15,6 +15,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkOffsets, SinkPartition};
 use tokio::time::Instant;
 
+use super::changed_keys::old_key;
 use super::changes::{Change, Operation, partition_of};
 use super::config::SinkConfig;
 use super::dialect::WriteError;
@@ -114,6 +115,10 @@ impl Collisions {
         for change in changes {
             let Change { index, table, record, .. } = change;
             let key = fields::key_values(config, &table.name, record);
+            // A replayed record of the earlier key collides with the row that has the new key.
+            if let Some(earlier) = old_key(config, &table.name, record) {
+                self.0.retain(|old| old.table != *table || old.key != earlier);
+            }
             match rejected.iter().position(|(rejected, _)| rejected == index) {
                 Some(found) if rejected[found].1.is_collision => self.0.push(Collision {
                     index: *index,

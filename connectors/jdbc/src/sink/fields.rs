@@ -109,6 +109,11 @@ impl SinkColumn {
         self.integer_bits.is_some_and(|bits| !matches!(number >> (bits - 1), 0 | -1))
     }
 
+    /// Returns a copy of a key column that an update assigns to.
+    pub fn as_assigned(&self) -> SinkColumn {
+        SinkColumn { is_key: false, ..self.clone() }
+    }
+
     /// Converts the JSON text of an undeclared property to the value that the column should store.
     pub fn unquoted<'a>(&self, value: Cow<'a, Value>) -> Cow<'a, Value> {
         if !self.is_undeclared || self.kind.starts_with("json") {
@@ -349,7 +354,8 @@ pub fn kafka_key_columns<'a>(
     }
 }
 
-fn keys(
+/// Determines a record's key columns.
+pub fn keys(
     config: &SinkConfig,
     table: &str,
     record: &ConnectRecord,

@@ -1,5 +1,6 @@
 //! Writes records as rows, like Confluent's JDBC sink.
 
+mod changed_keys;
 mod changes;
 mod collisions;
 mod config;

@@ -87,6 +87,10 @@ impl TableCache {
             Some(existing) => existing,
             None => editor.look_up().await?,
         };
+        // A null of unknown type needs no column, and must not determine a new column's type.
+        columns.retain(|column| {
+            column.is_key || !column.schema.is_untyped() || find(&existing, &column.name).is_some()
+        });
         if !config.auto_evolve && !existing.is_empty() {
             omit_undeclared(table, &existing, &mut columns);
         }

@@ -9,10 +9,13 @@
 //! back and written again.
 
 use std::collections::BTreeSet;
+use std::slice;
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Value;
 
+use super::changed_keys::old_key;
 use super::changes::{Change, Operation};
 use super::collisions::{Rejected, Unwritten};
 use super::config::{InsertMode, KeyMode, SinkConfig};
@@ -241,7 +244,14 @@ impl<D: SinkDialect> Writer<D> {
                 .run("SAVEPOINT one")
                 .await
                 .map_err(|error| WriteError::from_database_error(error, action))?;
-            let mut written = self.rows(connection, &[completed]).await;
+            let mut written = self.rows(connection, slice::from_ref(&completed)).await;
+            if written.as_ref().is_err_and(|failure| failure.is_collision) {
+                match self.change_key(connection, &completed).await {
+                    Ok(true) => written = Ok(()),
+                    Err(failure) if !failure.is_caused_by_record => return Err(failure),
+                    _ => {}
+                }
+            }
             if let Some(check) = D::CHECK_CONSTRAINTS
                 && written.is_ok()
                 && strategy == WriteStrategy::Checked
@@ -275,6 +285,38 @@ impl<D: SinkDialect> Writer<D> {
                 .map_err(|error| WriteError::from_database_error(error, action))?;
         }
         Ok(left_out)
+    }
+
+    /// Writes a record that has collided to the row of its [earlier key](super::changed_keys).
+    /// Returns false if it has none.
+    async fn change_key(
+        &mut self,
+        connection: &mut D,
+        change: &Change<'_>,
+    ) -> Result<bool, WriteError> {
+        let Change { table, record, .. } = change;
+        let (Some(old), Some(columns)) =
+            (old_key(&self.config, &table.name, record), self.tables.known(change))
+        else {
+            return Ok(false);
+        };
+        let undone = connection.run("ROLLBACK TO SAVEPOINT one").await;
+        undone.map_err(|error| WriteError::from_database_error(error, "cannot roll back"))?;
+        if D::HAS_TRANSACTIONAL_DDL {
+            // The rollback also removes any column that was added for the record.
+            self.tables.forget();
+        }
+        let keys = fields::keys_and_others(&columns).0;
+        let new = keys.iter().map(|key| fields::value(key, record).into_owned());
+        let columns: SinkColumns =
+            keys.iter().cloned().chain(keys.iter().map(SinkColumn::as_assigned)).collect();
+        let values = columns.iter().zip(old.into_iter().chain(new));
+        let row = values.map(|(column, value)| self.parameter(column, &value));
+        let rows = vec![row.collect::<Result<_, _>>()?];
+        let run =
+            Run { action: Action::Update, table: table.clone(), columns: columns.into(), rows };
+        connection.write(self.config.quotes::<D>(), &run).await?;
+        self.rows(connection, slice::from_ref(change)).await.map(|()| true)
     }
 
     async fn rows(&mut self, connection: &mut D, changes: &[Change<'_>]) -> Result<(), WriteError> {
@@ -370,11 +412,7 @@ impl<D: SinkDialect> Writer<D> {
             let is_filled = value.is_null() && (config.fills_defaults || !column.schema.optional);
             let default = column.schema.default.as_ref().filter(|_| is_filled);
             let value = default.unwrap_or(&value);
-            let converted = config.zone.as_ref().and_then(|zone| {
-                zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))
-            });
-            let text =
-                D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)?;
+            let text = self.parameter(column, value)?;
             if column.rounds(value, text.as_deref().unwrap_or_default()) {
                 column.report_rounding(config, &table.full_name(), is_deletion)?;
             }
@@ -382,6 +420,17 @@ impl<D: SinkDialect> Writer<D> {
         };
         let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
         Ok(Some(Run { action, table: table.clone(), columns, rows: vec![row] }))
+    }
+
+    fn parameter(
+        &self,
+        column: &SinkColumn,
+        value: &Value,
+    ) -> Result<Option<String>, ConnectError> {
+        let converted = self.config.zone.as_ref().and_then(|zone| {
+            zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))
+        });
+        D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)
     }
 }
 

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
-    ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
+    ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, Settings, checks,
+    invalid,
 };
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::filters::NamePatterns;
 use ottla_connectors_common::tolerance::Tolerance;
 use ottla_connectors_common::zone::Zone;
 
-use super::granularity::{EpochFormat, GRANULARITY};
+use super::dialect::{ColumnRole, TimeKind};
+use super::granularity::{EpochFormat, GRANULARITY, TimeFormat};
 use super::mode::Mode;
 use super::position::Position;
 use super::tables::{TableFilter, table_types};
@@ -150,13 +152,14 @@ fn common_keys() -> Vec<ConfigKey> {
             GRANULARITY,
             ConfigType::String,
             "How timestamps are represented: connect_logical, which has only milliseconds, or \
-             micros_long, micros_string, nanos_long or nanos_string.",
+             micros_long, micros_string, nanos_long or nanos_string. If it is not set, columns with \
+             microseconds have Debezium's types.",
         )
-        .or("connect_logical")
+        .or_null()
         .check(|name, value| {
             let all =
                 ["connect_logical", "micros_long", "micros_string", "nanos_long", "nanos_string"];
-            checks::one_of(name, value, &all)
+            if *value == ConfigValue::Null { Ok(()) } else { checks::one_of(name, value, &all) }
         }),
         low("batch.max.rows", ConfigType::Int, "Maximum number of rows per batch.")
             .or("1000")
@@ -191,14 +194,14 @@ pub enum StartPosition {
 /// Task settings.
 pub struct SourceConfig {
     pub numbers: NumericMapping,
-    /// Whether the connector has only offsets without the mark of exact numerics, or reads from a
-    /// database that needs none.
-    pub keeps_doubles: bool,
+    /// Whether the connector has only offsets without the mark of exact types. Its topics then have
+    /// doubles for a `numeric` without a scale, and times with only milliseconds.
+    pub keeps_rounded_types: bool,
     /// The columns that the mode requires.
     timestamps: Option<ColumnChoice>,
     incrementing: Option<ColumnChoice>,
     pub tolerance: Tolerance,
-    pub epoch_format: Option<EpochFormat>,
+    epoch_format: Option<EpochFormat>,
     /// Whether the user has explicitly chosen times with only milliseconds.
     pub accepts_milliseconds: bool,
     /// `validate.non.null`, if it is set.
@@ -269,12 +272,12 @@ impl SourceConfig {
         let epoch_format = EpochFormat::from_setting(&settings.string(GRANULARITY));
         Ok(SourceConfig {
             numbers,
-            keeps_doubles: matches!(database, Database::MySql(_)),
+            keeps_rounded_types: false,
             timestamps,
             incrementing: choice("incrementing", "incrementing.column.name", INCREMENTING_MAPPING)?,
             tolerance: Tolerance::new(properties, &[]),
             epoch_format,
-            accepts_milliseconds: epoch_format.is_none() && properties.contains_key(GRANULARITY),
+            accepts_milliseconds: settings.text(GRANULARITY) == Some("connect_logical"),
             delay_ms: number("timestamp.delay.interval.ms"),
             start_position,
             validates_non_null: properties
@@ -292,6 +295,17 @@ impl SourceConfig {
             interval: Duration::from_millis(number("poll.interval.ms").unsigned_abs()),
             batch_rows: number("batch.max.rows").max(1) as usize,
         })
+    }
+
+    /// Returns the representation of a column's times.
+    pub fn time_format(&self, role: ColumnRole) -> TimeFormat {
+        let is_instant = matches!(role, ColumnRole::Time { kind: TimeKind::Instant, .. });
+        TimeFormat {
+            epoch: self.epoch_format,
+            truncates: self.accepts_milliseconds || self.keeps_rounded_types,
+            is_instant,
+            zone: (!is_instant && !self.zone.is_utc()).then(|| self.zone.clone()),
+        }
     }
 
     /// Returns a table's timestamp and incrementing columns. An empty name stands for the

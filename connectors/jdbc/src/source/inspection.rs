@@ -154,7 +154,7 @@ async fn describe<D: SourceDialect>(
         }
     };
     connection.begin().await.map_err(failed)?;
-    let columns = connection.columns(&origin, config.numbers, config.keeps_doubles);
+    let columns = connection.columns(&origin, config.numbers, config.keeps_rounded_types);
     let columns = columns.await.map_err(failed)?;
     let mut mode = config.mode_of(&name)?;
     if let Origin::Table(table) = &origin {

@@ -20,6 +20,7 @@ mod window;
 pub use config::NumericMapping;
 pub use connector::{AivenJdbcSource, JdbcSource};
 pub use dialect::{Clock, ColumnRole, Origin, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
+pub use granularity::has_microseconds;
 pub use position::Position;
 pub use tables::TableType;
 pub use window::OpenTransaction;

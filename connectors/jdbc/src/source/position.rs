@@ -3,8 +3,8 @@
 
 use ottla_connect_api::json::Json;
 
-/// Field that marks the offsets of a connector whose `numeric` columns are never doubles by default.
-pub const EXACT_NUMERICS: &str = "exact_numerics";
+/// Field that marks the offsets of a connector that rounds neither numbers nor times by default.
+pub const EXACT_TYPES: &str = "exact_types";
 const SETTLED_TIMESTAMP: &str = "settled_timestamp_us";
 const SETTLED_INCREMENTING: &str = "settled_incrementing";
 const DIGEST: &str = "unsettled_digest";
@@ -66,7 +66,7 @@ impl Offset {
         Offset { position, unsettled: number(DIGEST).map(|digest| (settled, digest as u64)) }
     }
 
-    pub fn to_json(self, has_exact_numerics: bool) -> Json {
+    pub fn to_json(self, has_exact_types: bool) -> Json {
         let mut members = Vec::new();
         let mut add = |name, number: Option<i64>| {
             members.extend(number.map(|number| (name, Json::Integer(number))));
@@ -80,7 +80,7 @@ impl Offset {
             add(SETTLED_TIMESTAMP, settled.timestamp_us);
             add(DIGEST, Some(digest as i64));
         }
-        add(EXACT_NUMERICS, has_exact_numerics.then_some(1));
+        add(EXACT_TYPES, has_exact_types.then_some(1));
         Json::object(members)
     }
 

@@ -18,7 +18,7 @@ use super::config::{SourceConfig, StartPosition};
 use super::dialect::{Clock, Row, SourceDialect};
 use super::inspection;
 use super::late_rows::{Findings, Scanner};
-use super::position::{EXACT_NUMERICS, Offset, Position, Span};
+use super::position::{EXACT_TYPES, Offset, Position, Span};
 use super::rows::{QUERY, Rows, name_of};
 use super::window::{ROWS_MAX, RowId, Search, Window};
 
@@ -62,8 +62,8 @@ impl Reader {
         out: mpsc::Sender<Result<Batch, ConnectError>>,
     ) -> Reader {
         let all = offsets.all();
-        config.keeps_doubles |=
-            !all.is_empty() && all.iter().all(|(_, offset)| offset.get(EXACT_NUMERICS).is_none());
+        config.keeps_rounded_types =
+            !all.is_empty() && all.iter().all(|(_, offset)| offset.get(EXACT_TYPES).is_none());
         let known = all.into_iter().filter_map(|(partition, offset)| {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
             Some((name.as_str()?.to_owned(), Offset::from_json(&offset)))
@@ -306,7 +306,7 @@ impl<D: SourceDialect> Poll<'_, D> {
 
     fn offset(&self) -> Json {
         let convert = |position| self.rows.mode.offset_of(position, &self.config.zone);
-        self.window.offset().map(convert).to_json(!self.config.keeps_doubles)
+        self.window.offset().map(convert).to_json(!self.config.keeps_rounded_types)
     }
 
     fn with_offset(&self, record: ConnectRecord) -> SourceRecord {

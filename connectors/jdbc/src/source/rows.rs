@@ -8,16 +8,14 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_cdc::naming::topic_name;
 use ottla_connectors_common::tolerance::Tolerance;
-use ottla_connectors_common::zone::Zone;
 
 use super::config::SourceConfig;
-use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
-use super::granularity::{EpochFormat, GRANULARITY, dropped_us, has_milliseconds};
+use super::dialect::{Origin, Row, SourceColumn, SourceDialect};
+use super::granularity::{GRANULARITY, TimeFormat, has_milliseconds, is_finer_than_milliseconds};
 use super::mode::{Mode, ModeColumns};
 use super::position::{Position, Span};
 use super::tables::TableType;
 use super::window::{RowId, hash};
-use crate::times::{convert_ms, shift_time_of_day};
 use crate::{DatabaseError, Quotes};
 
 /// The name that identifies the connector's query in offsets.
@@ -31,12 +29,11 @@ pub struct Rows<Form> {
     /// The name used in messages and offsets.
     pub name: String,
     columns: Vec<SourceColumn<Form>>,
-    /// `db.timezone`, unless it is UTC.
-    zone: Option<Zone>,
+    /// The format of each column's times.
+    formats: Vec<TimeFormat>,
     schema: Arc<Schema>,
     topic: String,
     tolerance: Tolerance,
-    epoch_format: Option<EpochFormat>,
     /// Whether rows with the same position are told apart by their values.
     pub compares_values: bool,
     /// Whether the rows may come from a query or view, which can compute other values each time.
@@ -72,15 +69,13 @@ impl<Form> Rows<Form> {
         }
         let mode = ModeColumns::new::<D>(mode, &name, &columns)?;
         let topic = topic_of(config, &origin);
-        let fields = columns.iter().map(|column| match config.epoch_format {
-            Some(format) if column.schema.is(logical::TIMESTAMP) => {
-                let optional = column.schema.optional;
-                Field::new(&*column.name, Schema { optional, ..Schema::new(format.kind) })
-            }
-            _ => Field::new(&*column.name, Arc::clone(&column.schema)),
-        });
+        let formats: Vec<TimeFormat> =
+            columns.iter().map(|column| config.time_format(column.role)).collect();
+        let fields = columns
+            .iter()
+            .zip(&formats)
+            .map(|(column, format)| Field::new(&*column.name, format.schema(&column.schema)));
         let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
-        let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
         Ok(Rows {
             compares_values: mode.shares_positions(),
             is_computed: config.query.is_some() || config.tables.types.contains(&TableType::View),
@@ -89,11 +84,10 @@ impl<Form> Rows<Form> {
             partition,
             name,
             columns,
-            zone,
+            formats,
             schema,
             topic,
             tolerance: config.tolerance,
-            epoch_format: config.epoch_format,
         })
     }
 
@@ -162,21 +156,23 @@ impl<Form> Rows<Form> {
         row: &Row,
     ) -> Result<Option<ConnectRecord>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
-        for (column, raw) in self.columns.iter().zip(row) {
-            let value =
-                match raw.as_ref().map_or(Ok(Value::Null), |raw| self.value::<D>(column, raw)) {
-                    Ok(value) => value,
-                    Err(reason) if column.schema.optional => {
-                        let what = format!("a value of {}.{}", self.name, column.name);
-                        self.tolerance.skip(&what, ConnectError::data(reason))?;
-                        Value::Null
-                    }
-                    Err(reason) => {
-                        let error = ConnectError::data(format!("column {}: {reason}", column.name));
-                        self.tolerance.skip(&format!("a row of {}", self.name), error)?;
-                        return Ok(None);
-                    }
-                };
+        for ((column, format), raw) in self.columns.iter().zip(&self.formats).zip(row) {
+            let value = match raw
+                .as_ref()
+                .map_or(Ok(Value::Null), |raw| self.value::<D>(column, format, raw))
+            {
+                Ok(value) => value,
+                Err(reason) if column.schema.optional => {
+                    let what = format!("a value of {}.{}", self.name, column.name);
+                    self.tolerance.skip(&what, ConnectError::data(reason))?;
+                    Value::Null
+                }
+                Err(reason) => {
+                    let error = ConnectError::data(format!("column {}: {reason}", column.name));
+                    self.tolerance.skip(&format!("a row of {}", self.name), error)?;
+                    return Ok(None);
+                }
+            };
             values.push(value);
         }
         let value = Value::Struct(Struct { schema: Arc::clone(&self.schema), values });
@@ -187,8 +183,8 @@ impl<Form> Rows<Form> {
     /// Reports the columns in which these rows have more precise times than their records.
     pub fn report_dropped_microseconds(&self, rows: &[Row]) {
         for (index, field) in self.schema.fields.iter().enumerate() {
-            let values = rows.iter().filter_map(|row| row.get(index)?.as_deref());
-            if has_milliseconds(&field.schema) && values.flat_map(dropped_us).any(|us| us > 0) {
+            let mut values = rows.iter().filter_map(|row| row.get(index)?.as_deref());
+            if has_milliseconds(&field.schema) && values.any(is_finer_than_milliseconds) {
                 let remedy = if field.schema.is(logical::TIMESTAMP) {
                     "set timestamp.granularity=micros_long"
                 } else {
@@ -207,22 +203,14 @@ impl<Form> Rows<Form> {
     fn value<D: SourceDialect<Form = Form>>(
         &self,
         column: &SourceColumn<Form>,
+        format: &TimeFormat,
         raw: &[u8],
     ) -> Result<Value, String> {
         let value = D::value(column, raw, |conversion| {
             let message = format!("column {}.{} has {conversion}", self.name, column.name);
             ottla_connect_warnings::warn(&message, &message);
         })?;
-        let value = match (&self.zone, column.role) {
-            (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
-            (Some(zone), _) => in_utc(value, &column.schema, zone),
-        };
-        match (self.epoch_format, value) {
-            (Some(format), Value::Date(ms)) if column.schema.is(logical::TIMESTAMP) => {
-                format.value(ms, raw)
-            }
-            (_, value) => Ok(value),
-        }
+        format.value(&column.schema, value)
     }
 }
 
@@ -241,20 +229,4 @@ pub fn topic_of(config: &SourceConfig, origin: &Origin) -> String {
         Origin::Table(table) => &table.name,
     };
     topic_name(&[&format!("{}{table}", config.prefix)], "")
-}
-
-/// Converts local timestamps and times to UTC. Dates are unchanged.
-fn in_utc(value: Value, schema: &Schema, zone: &Zone) -> Value {
-    match (value, &schema.element) {
-        (Value::Date(ms), _) if schema.is(logical::TIMESTAMP) => {
-            Value::Date(convert_ms(ms, |us| zone.instant_us(us)))
-        }
-        (Value::Date(ms), _) if schema.is(logical::TIME) => {
-            Value::Date(shift_time_of_day(ms, -zone.offset_us(0)))
-        }
-        (Value::Array(items), Some(element)) => {
-            Value::Array(items.into_iter().map(|item| in_utc(item, element, zone)).collect())
-        }
-        (value, _) => value,
-    }
 }

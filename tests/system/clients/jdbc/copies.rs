@@ -1,10 +1,22 @@
 //! Checks that the sink keeps keys apart, and that its tables follow migrations.
 
+use ottla_client::ProducerRecord;
+
 use super::{SINK, TestDatabase, assert_fails, status, with_schema};
 use crate::clients::stores::{DEAD_LETTERS, Platform, headers, until};
 
-pub const TOPICS: [&str; 7] =
-    ["moved", "letters", "renamed", "seconds", "migrated", "collided", "rescaled"];
+pub const TOPICS: [&str; 10] = [
+    "rekeyed",
+    "exact-precise",
+    "untyped",
+    "moved",
+    "letters",
+    "renamed",
+    "seconds",
+    "migrated",
+    "collided",
+    "rescaled",
+];
 
 const TEXT: &str = r#""type":"string""#;
 const TIMESTAMP: &str = r#""type":"int64","name":"org.apache.kafka.connect.data.Timestamp""#;
@@ -31,6 +43,9 @@ impl TestDatabase<'_> {
         self.only_colliding_records_are_rejected(platform, &sink);
         self.a_key_may_change_its_case_in_any_order(platform, &sink);
         self.a_unique_value_may_move_without_deletes(platform, &sink);
+        self.a_key_may_change_without_deletes(platform, &sink);
+        self.a_null_of_unknown_type_creates_no_column(platform, &sink);
+        self.a_polled_copy_keeps_microseconds(platform);
         self.created_tables_follow_migrations(platform, &sink);
         self.created_decimals_follow_a_larger_scale(platform);
     }
@@ -92,6 +107,64 @@ impl TestDatabase<'_> {
         platform.configure("moved", &format!("{sink}\ntopics=moved"));
         let rows = "SELECT concat(k, u, big) FROM moved ORDER BY k";
         self.expect(platform, "moved", rows, "a2x, b3y");
+    }
+
+    /// The source has changed `a` to `A` and `b` to `c`. The changes of `x` to `X` are replayed.
+    fn a_key_may_change_without_deletes(&self, platform: &Platform, sink: &str) {
+        (self.sql)(&format!(
+            "CREATE TABLE rekeyed (k {} PRIMARY KEY, u int UNIQUE);
+            INSERT INTO rekeyed VALUES ('a', 1), ('b', 2), ('X', 3)",
+            self.loose
+        ));
+        let record = |(key, u, old): (&str, u32, &str)| {
+            let (key, value) = keyed(TEXT, key, Some(u));
+            let record = ProducerRecord::new("rekeyed", value).with_key(key);
+            if old.is_empty() {
+                return record;
+            }
+            record.with_header("__debezium.oldkey", format!(r#"{{"k":"{old}"}}"#))
+        };
+        platform.send([("A", 5, "a"), ("c", 2, "b"), ("x", 3, ""), ("X", 4, "x")].map(record));
+        platform.configure("rekeyed", &format!("{sink}\ntopics=rekeyed"));
+        let rows = "SELECT concat(k, u) FROM rekeyed ORDER BY k";
+        self.expect(platform, "rekeyed", rows, "A5, c2, X4");
+        let offsets = || platform.worker().send("GET", "/connectors/rekeyed/offsets", None).1;
+        until(offsets, |offsets| offsets.contains(r#""kafka_offset":4"#));
+
+        // The row of `c` is not the earlier row of this record.
+        platform.send([record(("C", 6, "d"))]);
+        until(|| status(platform, "rekeyed"), |status| status.contains("offset 4 of rekeyed-0"));
+        assert_eq!((self.sql)(rows).replace('\n', ", "), "A5, c2, X4");
+    }
+
+    fn a_null_of_unknown_type_creates_no_column(&self, platform: &Platform, sink: &str) {
+        let untyped = r#"{"field":"u","type":"bytes","optional":true,
+            "parameters":{"ottla.connect.untyped":"true"}}"#;
+        let null = |key| (keyed(TEXT, key, None).0, with_schema("Value", untyped, r#"{"u":null}"#));
+        let number = |key| keyed(TEXT, key, Some(7));
+        platform.write("untyped", [null("a"), number("b"), number("c"), null("c"), null("d")]);
+        let settings = "topics=untyped\nauto.create=true\nauto.evolve=true";
+        platform.configure("untyped", &format!("{sink}\n{settings}"));
+        let columns =
+            "SELECT count(*) FROM information_schema.columns WHERE table_name = 'untyped'";
+        self.expect(platform, "untyped", columns, "2");
+        let rows = "SELECT concat_ws(' ', k, u + 1) FROM untyped ORDER BY k";
+        self.expect(platform, "untyped", rows, "a, b 8, c, d");
+    }
+
+    fn a_polled_copy_keeps_microseconds(&self, platform: &Platform) {
+        let TestDatabase { sql, local, instant, connection, .. } = self;
+        let columns = format!("id int, wall {local}(6), moment {instant}(6) NULL, clock time(6)");
+        let time = "'2024-02-29 12:34:56.123456'";
+        sql(&format!(
+            "CREATE TABLE precise ({columns}); CREATE TABLE polled ({columns});
+            INSERT INTO precise VALUES (1, {time}, {time}, '23:59:59.999999')"
+        ));
+        let mode = "mode=incrementing\nincrementing.column.name=id\npoll.interval.ms=60000";
+        self.source(platform, "exact", &format!("table.whitelist=precise\n{mode}"));
+        let settings = "topics=exact-precise\ntable.name.format=polled";
+        platform.configure("polled", &format!("{SINK}\n{connection}\n{settings}"));
+        self.expect(platform, "polled", "SELECT count(*) FROM precise NATURAL JOIN polled", "1");
     }
 
     fn created_tables_follow_migrations(&self, platform: &Platform, sink: &str) {

@@ -7,8 +7,16 @@ use super::{
 };
 use crate::clients::stores::{DEAD_LETTERS, Platform, headers, until};
 
-pub const TOPICS: [&str; 7] =
-    ["ms-early", "us-early", "journal", "late-later", "prices", "other-prices", "dead"];
+pub const TOPICS: [&str; 8] = [
+    "timeless-early",
+    "ms-early",
+    "us-early",
+    "journal",
+    "late-later",
+    "prices",
+    "other-prices",
+    "dead",
+];
 
 impl TestDatabase<'_> {
     pub(super) fn check_losses(&self, platform: &Platform) {
@@ -96,13 +104,23 @@ impl TestDatabase<'_> {
             |status| status.contains("would not be read") && !status.contains("FAILED"),
         );
         let settings = format!("{settings}\nvalidate.non.null=false");
+        // A connector whose offsets lack the mark of exact types keeps its milliseconds.
+        self.source(platform, "ms", "table.whitelist=absent\nmode=bulk");
+        let worker = platform.worker();
+        worker.send("PUT", "/connectors/ms/stop", None);
+        let offsets = r#"{"offsets":[{"partition":{"protocol":"1","table":"s.t"},"offset":{"incrementing":1}}]}"#;
+        let patch =
+            || format!("{:?}", worker.send("PATCH", "/connectors/ms/offsets", Some(offsets)));
+        until(patch, |response| response.starts_with("(200"));
         self.source(platform, "ms", &settings);
+        worker.send("PUT", "/connectors/ms/resume", None);
         let precise = "timestamp.granularity=micros_long\nmode=timestamp+incrementing\nincrementing.column.name=id";
         self.source(platform, "us", &format!("{settings}\n{precise}"));
         assert_eq!(numbers(platform, "ms-early", "at", 2), [-1, 0]);
         assert_eq!(numbers(platform, "us-early", "at", 2), [-50, 0]);
         until(|| status(platform, "ms"), |status| status.contains("early.at to milliseconds"));
         assert!(!status(platform, "us").contains("milliseconds"));
+        assert_eq!(numbers(platform, "timeless-early", "at", 2), [-50, 0]);
     }
 
     fn tables_do_not_share_a_topic(&self, platform: &Platform) {

@@ -65,7 +65,7 @@ fn what_a_restricted_user_cannot_read_exactly_is_reported() {
     expect(1, r#""total":12,"lsn":"1/2","amount":{"scale":1,"value":"AQ=="},"#);
     expect(2, r#""total":24,"lsn":null,"amount":{"scale":2,"value":"BrFOn4EvNmw1"},"#);
 
-    // A connector with an offset of an earlier release keeps its doubles.
+    // A connector whose offset lacks the mark of exact types keeps its doubles.
     let send = |method, path: &str, body| {
         platform.worker().send(method, &format!("/connectors/lines/{path}"), body)
     };

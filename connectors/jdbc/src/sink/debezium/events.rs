@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_api::record::ConnectRecord;
 
+use crate::sink::changed_keys::is_old_key;
 use crate::sink::changes::Operation;
 use crate::sink::config::{KeyMode, SinkConfig};
 
@@ -88,7 +89,8 @@ impl EventReader {
             record.key.clone()
         };
         let topic = record.topic.clone();
-        Ok(Some((operation, ConnectRecord { topic, key, value, headers: Vec::new(), ..*record })))
+        let headers = record.headers.iter().filter(|header| is_old_key(header)).cloned().collect();
+        Ok(Some((operation, ConnectRecord { topic, key, value, headers, ..*record })))
     }
 
     /// Returns true if a tombstone identifies its row, and false if its delete event does.
