@@ -170,10 +170,6 @@ pub struct RecordPosition {
     pub offset: i64,
 }
 
-/// The former name of [`RecordPosition`].
-#[deprecated(note = "use `RecordPosition`")]
-pub type RecordPlace = RecordPosition;
-
 /// A task that imports records into Kafka. The worker drops the task to stop it.
 pub trait SourceTask: Send {
     /// Waits for records. The future may be dropped while it is pending, and the result may be

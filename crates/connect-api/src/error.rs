@@ -34,12 +34,6 @@ impl ConnectError {
         Self { class: Cow::Borrowed(class), message: message.into(), cause: None }
     }
 
-    /// The former name of [`Self::with_class`].
-    #[deprecated(note = "use `with_class`")]
-    pub fn of_class(class: &'static str, message: impl Into<String>) -> Self {
-        Self::with_class(class, message)
-    }
-
     /// Creates a `ConnectException`, for a failure in a connector or its external system.
     pub fn connect(message: impl Into<String>) -> Self {
         Self::with_class(CONNECT, message)

@@ -32,8 +32,6 @@ pub mod removal;
 pub mod transform;
 pub mod unread;
 
-#[allow(deprecated)]
-pub use connector::RecordPlace;
 pub use connector::{
     BoxFuture, Connector, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
     SourceConnector, SourceOffsets, SourceRecord, SourceTask, TransactionEnd,

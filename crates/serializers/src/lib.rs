@@ -70,10 +70,6 @@ pub use schema::{ReaderSchema, WriterSchema, load, resolve};
 pub use serializer::Serializer;
 pub use settings::{IdLocation, ReaderSettings, WriterSettings};
 
-/// The former name of [`IdLocation`].
-#[deprecated(note = "use `IdLocation`")]
-pub use self::IdLocation as IdPlace;
-
 /// Compiles the example in the README.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
