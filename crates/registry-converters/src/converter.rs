@@ -42,10 +42,11 @@ pub trait Format: Send + Sync + Sized + 'static {
     /// Converts a Connect schema to schema text. `None` means schemaless data.
     fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError>;
 
-    /// Returns the texts that earlier releases generated for the same schema, if they may differ.
-    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
+    /// Returns the text that a subject from Ottla 0.1.0 has for the same schema, if such a subject
+    /// can reject the current text.
+    fn to_legacy_schema_text(&self, schema: &Schema) -> Option<String> {
         let _ = schema;
-        Vec::new()
+        None
     }
 
     /// Returns a variant of a struct's schema that can also read the records of the subject's

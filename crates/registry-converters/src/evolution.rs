@@ -81,21 +81,19 @@ impl<F: Format> Registration<'_, F> {
         schema: Option<&Schema>,
         described: &RegistrySchema,
     ) -> Result<WriterSchema, Error> {
-        let error = match self.settings.find(self.registry, self.topic, described).await {
-            Err(error) if !error.is_outage() => error,
-            found => return found,
-        };
-        // The subject may hold the schema that an earlier release registered, and reject any other.
-        let texts = schema.map(|schema| self.format.to_legacy_schema_texts(schema));
-        for text in texts.unwrap_or_default().into_iter().filter(|text| *text != described.schema) {
+        let found = self.settings.find(self.registry, self.topic, described).await;
+        if found.as_ref().is_err_and(|error| !error.is_outage())
+            && let Some(text) = schema.and_then(|schema| self.format.to_legacy_schema_text(schema))
+            && text != described.schema
+        {
             let legacy = RegistrySchema::new(F::TYPE, text);
             match self.settings.find(self.registry, self.topic, &legacy).await {
+                // The first error refers to the current schema.
                 Err(error) if !error.is_outage() => {}
-                found => return found,
+                stored => return stored,
             }
         }
-        // The first error refers to the current schema.
-        Err(error)
+        found
     }
 
     /// Returns the subject and its latest version, bypassing the cache.
@@ -278,8 +276,38 @@ mod tests {
         let parse =
             |text: &str| ParsedSchema::parse(SchemaType::Protobuf, text, &[], true).unwrap();
         let marked = parse(&format.to_schema_text(Some(&schema)).unwrap());
-        let unmarked = parse(&format.to_legacy_schema_texts(&schema)[0]);
+        let setting = ("optional.for.nullables".to_owned(), "false".to_owned());
+        let unmarked = Protobuf::new(&Properties::from([setting])).to_schema_text(Some(&schema));
+        let unmarked = parse(&unmarked.unwrap());
         let found = compatibility::check(Level::Full, Policy::Strict, &marked, &unmarked);
         assert!(found.is_empty(), "{found:?}");
+    }
+
+    #[test]
+    fn the_order_of_json_schema_keywords_is_compatible() {
+        let ratio = Schema { default: Some(Value::Float64(1.0)), ..Schema::new(Kind::Float64) };
+        let fields = vec![Field::new("z", ratio), Field::new("a", Schema::optional(Kind::String))];
+        let schema = Arc::new(Schema::structure(fields).named("Row"));
+        let text = JsonSchema::new(&Properties::new()).to_schema_text(Some(&schema)).unwrap();
+        let stored = r#"{"type":"object","properties":{
+            "z":{"type":"number","connect.type":"float64","default":1.0,"connect.index":0},
+            "a":{"oneOf":[{"type":"null"},{"type":"string"}],"connect.index":1}},"title":"Row"}"#;
+        let parse = |text: &str| ParsedSchema::parse(SchemaType::Json, text, &[], true).unwrap();
+        let found =
+            compatibility::check(Level::Full, Policy::Strict, &parse(&text), &parse(stored));
+        assert!(found.is_empty(), "{found:?}");
+    }
+
+    #[test]
+    fn a_legacy_protobuf_map_needs_its_own_text() {
+        let text = || Arc::new(Schema::new(Kind::String));
+        let field = Field::new("tags", Schema::map(text(), text()));
+        let schema = Arc::new(Schema::structure(vec![field]).named("Row"));
+        let format = Protobuf::new(&Properties::new());
+        let parse =
+            |text: String| ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true).unwrap();
+        let current = parse(format.to_schema_text(Some(&schema)).unwrap());
+        let stored = parse(format.to_legacy_schema_text(&schema).unwrap());
+        assert!(!is_readable(&current, &stored));
     }
 }

@@ -148,13 +148,10 @@ impl Format for Protobuf {
         self.canonical(schema, SchemaStyle::Confluent)
     }
 
-    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
+    fn to_legacy_schema_text(&self, schema: &Schema) -> Option<String> {
         let presence =
             if self.presence == Presence::Written { Presence::Unmarked } else { self.presence };
-        let styles = [SchemaStyle::Confluent, SchemaStyle::Legacy].into_iter();
-        styles
-            .filter_map(|style| Self { presence, ..*self }.canonical(schema, style).ok())
-            .collect()
+        Self { presence, ..*self }.canonical(schema, SchemaStyle::Legacy).ok()
     }
 
     fn evolved(&self, schema: &Schema, latest: &ParsedSchema) -> Option<Schema> {
@@ -279,7 +276,7 @@ mod tests {
         ];
         let input = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let format = Protobuf::new(&Properties::new());
-        let legacy = format.to_legacy_schema_texts(&schema).pop().expect("a schema");
+        let legacy = format.to_legacy_schema_text(&schema).expect("a schema");
         assert!(legacy.contains("map<string, int32> counts = 9;"), "{legacy}");
         let (text, read) =
             round_trip(&SchemaAndValue { schema: Some(schema), value: input.clone() });

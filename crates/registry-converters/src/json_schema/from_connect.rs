@@ -15,13 +15,7 @@ use super::{ENUM, JsonSchema, KEY, NAMESPACE, NULL_SYMBOL, ONE_OF, TYPES, VALUE}
 
 /// Converts a Connect schema to a JSON Schema.
 pub fn schema(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
-    SchemaGenerator { format, declared: BTreeSet::new(), is_legacy: false }.generate(schema, None)
-}
-
-/// Returns the JSON Schema that Ottla's first release generated.
-pub fn legacy(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
-    let mut generator = SchemaGenerator { format, declared: BTreeSet::new(), is_legacy: true };
-    Ok(in_legacy_order(generator.generate(schema, None)?))
+    SchemaGenerator { format, declared: BTreeSet::new() }.generate(schema, None)
 }
 
 type Member = (String, Json);
@@ -40,8 +34,6 @@ struct SchemaGenerator<'a> {
     format: &'a JsonSchema,
     /// IDs of the structs that have been defined and can be referenced.
     declared: BTreeSet<String>,
-    /// Whether to skip normalizing parameters and defaults, as the first release did.
-    is_legacy: bool,
 }
 
 /// Returns the anchor that references a schema within its document.
@@ -97,16 +89,13 @@ impl SchemaGenerator<'_> {
         members.extend(schema.doc.as_deref().map(|doc| member("description", doc)));
         if let Some(default) = &schema.default {
             let json = self.format.writer.value(Some(&required(schema)), default)?;
-            let json = json.map(|json| if self.is_legacy { json } else { as_default(json) });
-            members.extend(json.map(|json| member("default", json)));
+            members.extend(json.map(|json| member("default", as_default(json))));
         }
         members.extend(schema.struct_id().map(|id| member("$id", anchor(id))));
         members.extend(index);
         members.extend(schema.version.map(|version| member("connect.version", i64::from(version))));
         members.extend(own.map(|own| member("connect.type", own)));
-        members.extend(
-            parameters(schema, self.is_legacy).map(|own| member("connect.parameters", own)),
-        );
+        members.extend(parameters(schema).map(|own| member("connect.parameters", own)));
         members.extend(inner);
         Ok(Json::Object(members))
     }
@@ -194,57 +183,14 @@ fn text(schema: &Schema) -> Vec<Member> {
 }
 
 /// Returns the parameters that have no JSON Schema keyword.
-fn parameters(schema: &Schema, is_legacy: bool) -> Option<Json> {
+fn parameters(schema: &Schema) -> Option<Json> {
     let is_own = |(name, _): &&(String, String)| !name.starts_with(NAMESPACE) && name != STRUCT_ID;
     let mut own: Vec<_> = schema.parameters.iter().filter(is_own).collect();
     let count = own.len();
-    if !is_legacy {
-        sort_as_hash_map(&mut own, |(name, _)| name);
-        sort_as_sized_hash_map(&mut own, count, |(name, _)| name);
-    }
+    sort_as_hash_map(&mut own, |(name, _)| name);
+    sort_as_sized_hash_map(&mut own, count, |(name, _)| name);
     let own = own.into_iter().map(|(name, value)| (name, value.as_str().into()));
     (count > 0).then(|| Json::object(own))
-}
-
-/// Reorders a schema as Ottla's first release did. For example, fields are in declaration order.
-fn in_legacy_order(json: Json) -> Json {
-    const ORDER: [&str; 15] = [
-        "type",
-        "enum",
-        "connect.type",
-        "items",
-        "properties",
-        "additionalProperties",
-        "$id",
-        "title",
-        "description",
-        "connect.version",
-        "connect.parameters",
-        "default",
-        "$ref",
-        "oneOf",
-        "connect.index",
-    ];
-    let index = |json: &Json| json.get("connect.index").and_then(Json::as_i64);
-    match json {
-        Json::Object(mut members) => {
-            members.sort_by_key(|(name, _)| ORDER.iter().position(|known| known == name));
-            for (name, value) in &mut members {
-                if matches!(name.as_str(), "items" | "additionalProperties" | "oneOf") {
-                    *value = in_legacy_order(std::mem::replace(value, Json::Null));
-                }
-                if let ("properties", Json::Object(fields)) = (name.as_str(), value) {
-                    fields.sort_by_key(|(_, field)| index(field));
-                    for (_, field) in fields {
-                        *field = in_legacy_order(std::mem::replace(field, Json::Null));
-                    }
-                }
-            }
-            Json::Object(members)
-        }
-        Json::Array(items) => Json::Array(items.into_iter().map(in_legacy_order).collect()),
-        other => other,
-    }
 }
 
 /// Normalizes a default as Confluent's library does: properties in Java `HashMap` order, and

@@ -81,10 +81,6 @@ impl Format for JsonSchema {
         Ok(from_connect::schema(self, schema)?.to_string())
     }
 
-    fn to_legacy_schema_texts(&self, schema: &Schema) -> Vec<String> {
-        from_connect::legacy(self, schema).iter().map(Json::to_string).collect()
-    }
-
     fn write(
         &self,
         _writer: &ParsedSchema,
@@ -189,8 +185,6 @@ mod tests {
         ];
         let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let text = format.to_schema_text(Some(&schema)).expect("a schema");
-        let legacy = format.to_legacy_schema_texts(&schema).pop().expect("a schema");
-        assert!(legacy.starts_with(r#"{"type":"object","properties":{"z":{"type":"integer","connect.type":"int32","connect.index":0}"#), "{legacy}");
         let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
         let input = SchemaAndValue { schema: Some(Arc::clone(&schema)), value };
