@@ -1,9 +1,9 @@
 //! The policy for a value that cannot be converted. Performs no I/O.
 //!
-//! A conversion that the original connector or an earlier release documents, such as rounding, is
-//! not subject to this policy: it is applied with a warning. Any other value that does not fit fails
-//! the task, unless the user tolerates errors. A source then writes null if the field is optional
-//! and not part of the key, and otherwise skips the record. Both are reported in the task's status.
+//! A documented conversion, such as rounding, is not subject to this policy. Any other value that
+//! does not fit fails the task, unless the user tolerates errors. A source then writes null if the
+//! field is optional and not part of the key, and otherwise skips the record. Both are reported in
+//! the task's status.
 //!
 //! A sink returns the record from `SinkTask::refused_records` instead, so that the worker can apply
 //! `errors.tolerance` and write it to the dead-letter queue.

@@ -114,7 +114,7 @@ mod tests {
             ("MicroDuration", 5, "5 microseconds"),
         ] {
             assert_eq!(text(name, number, "its own").as_deref(), Some(expected), "{name}");
-            // Tables created by earlier versions have numeric columns.
+            // A numeric column receives the number.
             assert_eq!(text(name, number, "bigint"), None);
         }
     }

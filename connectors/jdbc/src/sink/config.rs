@@ -163,13 +163,16 @@ fn common_keys() -> Vec<ConfigKey> {
         key(
             ROUNDING,
             ConfigType::Boolean,
-            "Whether to write numbers and times that their column rounds. If it is not set, they are \
-             written with a warning, except in the key of an update or delete.",
+            "Whether to write numbers and times that their column rounds. A rounded key is still \
+             rejected if it would overwrite or miss a row.",
         )
-        .or_null(),
+        .or("true"),
         flag("auto.create", "Create missing tables."),
-        flag("auto.evolve", "Add missing columns, and make columns nullable if records need it. \
-             With auto.create, also widen integer and decimal columns."),
+        flag(
+            "auto.evolve",
+            "Add missing columns, and make columns nullable if records need it. \
+             With auto.create, also widen integer and decimal columns.",
+        ),
         key(
             "quote.sql.identifiers",
             ConfigType::String,
@@ -209,8 +212,7 @@ pub struct SinkConfig {
     pub topics: Vec<String>,
     /// Set for Debezium's sink, which also has its own table names and column types.
     pub debezium: Option<EventReader>,
-    /// `rounding.enabled`, if it is set.
-    pub allows_rounding: Option<bool>,
+    pub allows_rounding: bool,
     pub insert_mode: InsertMode,
     pub batch_max: usize,
     pub deletes: bool,
@@ -260,7 +262,7 @@ impl SinkConfig {
         let config = SinkConfig {
             topics: topics.map(str::to_owned).collect(),
             debezium: None,
-            allows_rounding: properties.contains_key(ROUNDING).then(|| settings.flag(ROUNDING)),
+            allows_rounding: settings.flag(ROUNDING),
             zone: (!zone.is_utc()).then(|| DatabaseZone {
                 zone,
                 applies_to_dates: lower("date.timezone") == "db_timezone",

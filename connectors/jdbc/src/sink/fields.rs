@@ -9,7 +9,7 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value, long_de
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 
-use super::config::{InsertMode, KeyMode, ROUNDING, SinkConfig};
+use super::config::{InsertMode, KeyMode, SinkConfig};
 use crate::precision::Precision;
 
 /// Default key columns for `pk.mode=kafka`.
@@ -156,7 +156,8 @@ impl SinkColumn {
         !precision.holds(text) || loses_nanoseconds
     }
 
-    /// Warns that the column rounds a value.
+    /// Handles a value that the column rounds. That is what the user's own type is for, so only a
+    /// sink that may have chosen the type warns.
     ///
     /// # Errors
     /// Fails if the user forbids rounding, or if an update or delete would not find the row, whose
@@ -168,14 +169,17 @@ impl SinkColumn {
         is_deletion: bool,
     ) -> Result<(), ConnectError> {
         let SinkColumn { name, kind, .. } = self;
-        let hint = format_args!("give the column a more precise type, or set {ROUNDING}=true");
+        let hint = "give the column a more precise type";
         let selects_rows = self.is_key && (config.insert_mode == InsertMode::Update || is_deletion);
-        if selects_rows || config.allows_rounding == Some(false) {
+        if selects_rows || !config.allows_rounding {
             let message = format!("column {name} of type {kind} would round a value; hint: {hint}");
             return Err(ConnectError::data(message));
         }
-        let message = format!("column {table}.{name} of type {kind} rounds values; hint: {hint}");
-        ottla_connect_warnings::warn(&message, &message);
+        if config.auto_create {
+            let message =
+                format!("column {table}.{name} of type {kind} rounds values; hint: {hint}");
+            ottla_connect_warnings::warn(&message, &message);
+        }
         Ok(())
     }
 
@@ -470,7 +474,7 @@ impl SinkColumn {
 mod tests {
     use ottla_connect_api::data::{Field, Struct, UNDECLARED};
 
-    use super::super::config::config;
+    use super::super::config::{ROUNDING, config};
     use super::*;
 
     fn record() -> ConnectRecord {
@@ -565,6 +569,7 @@ mod tests {
             (&upsert, true, true, false),
             (&[("insert.mode", "update"), upsert[1]], true, false, false),
             (&[(ROUNDING, "false")], false, false, false),
+            (&[(ROUNDING, "true")], true, true, false),
         ] {
             let column = SinkColumn::example("a", Schema::new(SchemaType::Float64), is_key);
             let reported = column.report_rounding(&config(pairs).expect("valid"), "t", is_deletion);

@@ -249,9 +249,7 @@ fn adopt(
             column.name.clone_from(name);
             column.kind.clone_from(&found.kind);
             column.is_identity = found.is_identity;
-            column.precision = found.precision.filter(|precision| {
-                config.allows_rounding != Some(true) && column.can_exceed(*precision)
-            });
+            column.precision = found.precision.filter(|precision| column.can_exceed(*precision));
             column.is_rescalable = has_larger_scale(config, column) && !fixed_scales.contains(name);
             column.is_loose = found.is_loose && column.schema.kind == SchemaType::String;
             column.has_row_security = found.has_row_security;

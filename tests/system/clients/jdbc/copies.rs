@@ -56,7 +56,8 @@ impl TestDatabase<'_> {
         let times = [("1000", 1), ("1200", 2), ("5100", 3), ("5100", 4), ("5200", 5)];
         platform.write("seconds", times.map(|(key, u)| keyed(TIMESTAMP, key, Some(u))));
         let dead_letters = format!("{DEAD_LETTERS}\nerrors.deadletterqueue.topic.name=collided");
-        platform.configure("keys", &format!("{sink}\ntopics=letters,seconds\n{dead_letters}"));
+        let settings = "topics=letters,seconds\nrounding.enabled=true";
+        platform.configure("keys", &format!("{sink}\n{settings}\n{dead_letters}"));
         let rows = "SELECT concat(k, u) FROM letters ORDER BY k";
         self.expect(platform, "keys", rows, "aB37654321, d4");
         self.expect(platform, "keys", "SELECT u FROM seconds ORDER BY k", "1, 4");

@@ -44,8 +44,10 @@ impl TestDatabase<'_> {
         record: (String, String),
     ) {
         (self.sql)("CREATE TABLE wider (price decimal(5,2))");
-        let sink =
-            format!("{SINK}\n{}\ntopics=other-prices\ntable.name.format=wider", self.connection);
+        let sink = format!(
+            "{SINK}\n{}\ntopics=other-prices\ntable.name.format=wider\nauto.create=true",
+            self.connection
+        );
         platform.configure("wider", &sink);
         self.expect(platform, "wider", "SELECT price FROM wider", "3.50");
         (self.sql)("DROP TABLE wider; CREATE TABLE wider (price decimal(5,3))");
@@ -151,8 +153,8 @@ impl TestDatabase<'_> {
         let strict = format!("{DEAD_LETTERS}\nrounding.enabled=false");
         for (table, setting, expected) in [
             ("exact", strict.as_str(), "1.25"),
-            ("rounded", "rounding.enabled=true", "1.25, 2.13"),
-            ("warned", DEAD_LETTERS, "1.25, 2.13"),
+            ("rounded", DEAD_LETTERS, "1.25, 2.13"),
+            ("warned", "auto.create=true", "1.25, 2.13"),
         ] {
             (self.sql)(&format!("CREATE TABLE {table} (price decimal(5,2))"));
             platform.configure(table, &format!("{sink}\ntable.name.format={table}\n{setting}"));
