@@ -20,7 +20,7 @@ pub struct Aliases {
 }
 
 impl Aliases {
-    /// Returns true if the table and its columns have only their own names.
+    /// Returns true if the table and its columns have no other names.
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty() && self.columns.is_empty()
     }

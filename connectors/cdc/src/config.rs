@@ -132,7 +132,7 @@ impl CdcConfig {
         Json::object([("server", self.name.as_str().into())])
     }
 
-    /// Returns true if the operation produces no events of its own kind.
+    /// Returns true if no event has this operation.
     pub fn skips(&self, operation: Operation) -> bool {
         self.skipped.iter().any(|letter| letter == operation.code())
     }

@@ -193,6 +193,11 @@ impl Filter {
         patterns.any(|(item, regex)| is_plain(item) && regex.is_match(qualified).unwrap_or(false))
     }
 
+    /// Returns true if `table.exclude.list` has any plain name.
+    pub fn excludes_tables_by_name(&self) -> bool {
+        self.tables.exclude.items.iter().any(|item| is_plain(item))
+    }
+
     /// Returns true if one of the column's names is included, and none is excluded.
     pub fn has_column(&self, schema: &str, table: &str, column: &str, aliases: &Aliases) -> bool {
         let NameFilter { include, exclude, .. } = &self.columns;

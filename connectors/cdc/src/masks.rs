@@ -205,6 +205,11 @@ impl Masks {
         hiding.map(|(_, patterns)| patterns)
     }
 
+    /// Returns true if a mask applies to a column that has these names.
+    pub fn has_column(&self, names: &[String]) -> bool {
+        self.0.iter().any(|(_, patterns)| names.iter().any(|name| patterns.matches(name)))
+    }
+
     /// Returns the mask for a column that has these names and whose values have this schema.
     /// Masking takes precedence over truncation, and then an earlier name over a later name.
     ///

@@ -12,7 +12,7 @@ use crate::record::{ConnectRecord, Header};
 pub enum Scope {
     /// All rows of the table.
     All,
-    /// The rows whose keys have other columns or types than the event's key. The source is about to
+    /// The rows whose keys have other columns than the event's key. The source is about to
     /// emit every row of the table again.
     Mark,
     /// The rows that have had no record since this task's last [`Mark`](Scope::Mark) for the table.

@@ -86,6 +86,21 @@ def rewrite_column(pipeline: Pipeline) -> None:
         execute(pipeline, session, *pipeline.random.choice(rewrites))
 
 
+def rewrite_keys(pipeline: Pipeline) -> None:
+    """Gives every row a new key, which only PostgreSQL can do without logging the rows."""
+    if isinstance(pipeline.primary, Postgres):
+        with disrupted(pipeline, pipeline.table("prices")) as session:
+            execute(pipeline, session, "ALTER TABLE prices ALTER id TYPE int USING -id")
+
+
+def swap_labels(pipeline: Pipeline) -> None:
+    """Renames the labels of PostgreSQL's enum so that the targets' enums still have all of them."""
+    if isinstance(pipeline.primary, Postgres):
+        renames = [("sad", "interim"), ("so, so", "sad"), ("interim", "so, so")]
+        with disrupted(pipeline, pipeline.table("prices")) as session:
+            execute(pipeline, session, "; ".join(f"ALTER TYPE mood RENAME VALUE '{old}' TO '{new}'" for old, new in renames))
+
+
 def rebuild_table(pipeline: Pipeline) -> None:
     """Compacts a table, or replaces it with a table that has some of its keys."""
     table = pipeline.table("prices")
@@ -179,6 +194,8 @@ TABLE_EVENTS = [
     attach_partition,
     remove_partition,
     rewrite_column,
+    rewrite_keys,
+    swap_labels,
     rebuild_table,
     list_table,
     set_not_null,

@@ -12,14 +12,14 @@ use ottla_connectors_cdc::removals::Scope;
 
 use super::catalog::SchemaChange;
 use super::config::SnapshotMode;
-use super::ddl::Statement;
+use super::ddl::{Body, Statement};
 use super::definition::{Definition, TableName};
 use super::events::{Source, Table, UNSUPPORTED_COLUMN};
 use super::position::{self, Position};
 use super::reader::Reader;
 use super::stream::StreamState;
 use super::transaction::{Content, Item, Transaction};
-use super::{server, table_map};
+use super::{copies, server, table_map};
 use crate::binlog::{Change, Header, Rows, TableMap, Value as Cell};
 use crate::client::failed;
 
@@ -288,7 +288,12 @@ impl Reader {
         if !origin.transaction.is_excluded && !is_sent {
             affected = self.affected_tables(&statement).await?;
         }
-        let changes = match statement {
+        let may_be_copy = matches!(
+            &statement,
+            Statement::CreateTable { name, if_not_exists, body: Body::Clauses(_) }
+                if !if_not_exists || self.catalog.table(name).is_none()
+        );
+        let mut changes = match statement {
             Statement::Truncate(_) if is_sent => return Ok(()),
             Statement::Truncate(name) => return self.truncate(origin, &name),
             Statement::Rows(targets) => return self.statement_rows(origin, &targets),
@@ -296,6 +301,9 @@ impl Reader {
         };
         if changes.is_empty() {
             return Ok(());
+        }
+        if may_be_copy {
+            self.hide_copied_columns(&mut changes, index.is_some());
         }
         log.tables.clear();
         log.has_unchecked_columns = true;
@@ -318,6 +326,24 @@ impl Reader {
             self.position.row = 0;
         }
         Ok(())
+    }
+
+    /// Applies the column filters and masks of the tables that a new table seems to copy.
+    fn hide_copied_columns(&mut self, changes: &mut [SchemaChange], is_selected: bool) {
+        for table in changes.iter_mut().filter_map(|change| change.table.as_mut()) {
+            let originals =
+                copies::inherit_filters(table, is_selected, &self.catalog, &self.config);
+            let Some(original) = originals.first() else { continue };
+            self.catalog.set(table);
+            let name = &table.name;
+            if self.config.captures(name, &self.catalog) {
+                let message = format!(
+                    "table {name} looks like a copy of {original}, so the same columns are \
+                     excluded or masked"
+                );
+                self.report_skipped(&format!("columns of {name}"), &message);
+            }
+        }
     }
 
     /// Handles row changes that were logged in statement format, which cannot become events.

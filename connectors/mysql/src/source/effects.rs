@@ -26,8 +26,6 @@ pub enum Effect {
 pub enum ColumnChange {
     /// They are the values of the column with this former name.
     Renamed(String),
-    /// Integers may have become other integers.
-    Renumbered,
     /// They are new, or may have any other value or representation.
     Rewritten,
 }
@@ -37,10 +35,9 @@ pub enum ColumnChange {
 pub enum KeyChange {
     /// Every key keeps its values.
     Kept,
-    /// Some keys may have new values, which no sink can take for the old ones.
-    Renumbered,
-    /// A sink may give the old and the new key of a row the same identity, as it may with `1.5` and
-    /// `1.50`, or with strings that differ in trailing spaces.
+    /// The same columns may have new values or types.
+    Rewritten,
+    /// The key has other columns, so an old key does not show which new key replaces it.
     Redefined,
 }
 
@@ -59,7 +56,7 @@ impl Effect {
         let changes = old.iter().zip(new).map(|(old, new)| match self.on_column(new) {
             None if old == new => KeyChange::Kept,
             Some(ColumnChange::Renamed(former)) if is_same(former, old) => KeyChange::Kept,
-            Some(ColumnChange::Renumbered) if old == new => KeyChange::Renumbered,
+            Some(ColumnChange::Rewritten) if old == new => KeyChange::Rewritten,
             _ => KeyChange::Redefined,
         });
         changes.max().unwrap_or(KeyChange::Kept)
@@ -157,13 +154,9 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
                 let is_kept = !declared.is_generated
                     && keeps_values(old, column, coerces)
                     && charset.is_none_or(|charset| keeps_text(old, charset, coerces));
-                let is_integer = |column: &Column| matches!(column.data_type, DataType::Integer(_));
                 let change = match (is_kept, old.name == column.name) {
                     (true, true) => continue,
                     (true, false) => renamed(name, &column.name),
-                    (false, true) if is_integer(old) && is_integer(column) => {
-                        ColumnChange::Renumbered
-                    }
                     (false, _) => ColumnChange::Rewritten,
                 };
                 changed.push((column.name.clone(), change));
@@ -291,18 +284,18 @@ mod tests {
     }
 
     #[test]
-    fn renamed_and_renumbered_keys_are_not_redefined() {
-        use KeyChange::{Kept, Redefined, Renumbered};
+    fn renamed_and_rewritten_keys_are_not_redefined() {
+        use KeyChange::{Kept, Redefined, Rewritten};
         for (clauses, old, new, expected) in [
             ("RENAME COLUMN ID TO k", "id", "k", Kept),
             ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", Kept),
-            ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", Renumbered),
-            ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", Redefined),
+            ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", Rewritten),
+            ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", Rewritten),
             ("CHANGE id k CHAR(9)", "id", "k", Redefined),
             ("RENAME COLUMN id TO a, RENAME COLUMN a TO id", "id a", "a id", Redefined),
             ("RENAME COLUMN a TO k, DROP PRIMARY KEY, ADD PRIMARY KEY (k)", "id", "k", Redefined),
             ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)", "id", "id a", Redefined),
-            ("MODIFY c DATETIME(6)", "c", "c", Redefined),
+            ("MODIFY c DATETIME(6)", "c", "c", Rewritten),
         ] {
             let effects = last_effects(&format!("ALTER TABLE t {clauses}"), false);
             let [old, new] = [old, new].map(|key| key.split(' ').collect::<Vec<_>>());

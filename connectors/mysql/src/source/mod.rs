@@ -11,6 +11,7 @@ mod catch_up;
 mod changes;
 mod chunks;
 mod config;
+mod copies;
 mod coverage;
 pub(crate) mod ddl;
 mod definition;

@@ -142,7 +142,7 @@ impl ColumnConverter {
                  other columns in message.key.columns"
             }
             Conversion::Date(_) | Conversion::DateTime(_) if self.is_in_key => {
-                "the date does not exist, so its row cannot get a key of its own; hint: list \
+                "the date does not exist, so its row cannot get a unique key; hint: list \
                  other columns in message.key.columns"
             }
             Conversion::Boolean => "the value is neither 0 nor 1",

@@ -88,7 +88,7 @@ impl Reader {
                 }
                 Refresh::Add
             }
-            (Effect::Replaced, _) | (_, Some(KeyChange::Renumbered)) => Refresh::Replace,
+            (Effect::Replaced, _) | (_, Some(KeyChange::Rewritten)) => Refresh::Replace,
             (Effect::Reduced, _) if self.config.cdc.derives_deletes => Refresh::Replace,
             _ if columns.any(|column| effect.on_column(&column.name).is_some()) => Refresh::Add,
             _ => return,

@@ -4,6 +4,9 @@
 //! shortly before it commits it, so the reader first waits for those commits. The chunk includes no
 //! transaction beyond the end of the binlog, so its window closes when the stream reaches the end
 //! position that the server reports afterward.
+//!
+//! Without GTIDs, MySQL only counts the logged transactions that are not committed. It commits them
+//! in the order of the binlog, so these are the last ones there.
 
 use std::time::Duration;
 
@@ -12,15 +15,13 @@ use tokio::time::{Instant, sleep};
 use super::position::numbered;
 use super::server;
 use crate::binlog::{Body, Event, GtidSet};
-use crate::client::{Connection, Flavor, MySqlError};
+use crate::client::{Connection, Flavor, MySqlError, quoted_text};
 
 /// Maximum time to wait for commits, during which streaming pauses.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The numbers of MySQL's logged transactions without a GTID that are not committed, and of the
-/// transactions that wait for a semisynchronous replica.
-const COMMITTING: &str = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE \
-    '^(Ongoing_anonymous_transaction_count|Rpl_semi_sync_.*_wait_sessions)$'";
+/// Number of events that are searched for each transaction that is not committed.
+const EVENTS_PER_TRANSACTION: usize = 16;
 
 /// The part of the binlog that one connection has read, in [`comparable`] positions.
 #[derive(Clone, Copy, Default)]
@@ -28,14 +29,6 @@ pub struct Streamed {
     pub end: u64,
     /// The end of the last transaction.
     last_commit: u64,
-}
-
-/// The state of the streamed transactions, as far as the server reveals it.
-enum Commits {
-    Complete,
-    Pending,
-    /// Some transactions are committing, but none waits for another server.
-    Unknown,
 }
 
 impl Streamed {
@@ -61,40 +54,57 @@ impl Streamed {
         gtids: Option<&GtidSet>,
     ) -> Result<bool, MySqlError> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
-        let mut is_pending = true;
         while Instant::now() < deadline {
-            match self.commits(queries, gtids).await? {
-                Commits::Complete => return Ok(true),
-                Commits::Pending => {}
-                // A busy server is always committing something, but not for this long.
-                Commits::Unknown => is_pending = false,
+            if self.is_committed(queries, gtids).await? {
+                return Ok(true);
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(!is_pending)
+        Ok(false)
     }
 
-    async fn commits(
+    async fn is_committed(
         self,
         queries: &mut Connection,
         gtids: Option<&GtidSet>,
-    ) -> Result<Commits, MySqlError> {
-        let is_complete = if queries.flavor() == Flavor::MariaDb {
+    ) -> Result<bool, MySqlError> {
+        if queries.flavor() == Flavor::MariaDb {
             let status = server::by_name(queries, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
-            position_in(&status, "binlog_snapshot_file", "binlog_snapshot_position")?
-                >= self.last_commit
+            let visible = position_in(&status, "binlog_snapshot_file", "binlog_snapshot_position")?;
+            Ok(visible >= self.last_commit)
         } else if let Some(gtids) = gtids {
-            server::executed_and_purged(queries).await?.0.contains_all(gtids)
+            Ok(server::executed_and_purged(queries).await?.0.contains_all(gtids))
         } else {
-            let mut counts = server::by_name(queries, COMMITTING).await?;
-            counts.retain(|_, count| count != "0");
-            if counts.len() == 1 {
-                return Ok(Commits::Unknown);
-            }
-            counts.is_empty()
-        };
-        Ok(if is_complete { Commits::Complete } else { Commits::Pending })
+            self.is_committed_without_gtids(queries).await
+        }
     }
+
+    async fn is_committed_without_gtids(
+        self,
+        queries: &mut Connection,
+    ) -> Result<bool, MySqlError> {
+        let count = uncommitted_count(queries).await?;
+        if count == 0 {
+            return Ok(true);
+        }
+        let file = server::log_status(queries).await?.remove("file").unwrap_or_default();
+        // The server commits a file's transactions before it starts the next file.
+        let Some(pos) = self.end.checked_sub(comparable(&file, 0)) else { return Ok(true) };
+        let limit = count * EVENTS_PER_TRANSACTION;
+        let sql = format!("SHOW BINLOG EVENTS IN {} FROM {pos} LIMIT {limit}", quoted_text(&file));
+        let events = queries.query(&sql).await?;
+        let kinds = events.iter().filter_map(|event| event.get(2)?.as_deref());
+        let later = kinds.filter(|kind| *kind == "Anonymous_Gtid").count();
+        // If a streamed transaction is still not committed, then neither are the later ones.
+        Ok(uncommitted_count(queries).await? <= later)
+    }
+}
+
+/// Returns the number of MySQL's logged transactions that have no GTID and are not committed.
+async fn uncommitted_count(queries: &mut Connection) -> Result<usize, MySqlError> {
+    let sql = "SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'";
+    let status = server::by_name(queries, sql).await?;
+    Ok(status.values().find_map(|count| count.parse().ok()).unwrap_or(0))
 }
 
 /// Returns the comparable position of the binlog's end.

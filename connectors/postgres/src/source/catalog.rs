@@ -1,5 +1,7 @@
 //! Catalog queries for a database's types, tables and replication state.
 
+use std::collections::BTreeMap;
+
 use std::collections::BTreeSet;
 
 use ottla_connectors_cdc::envelope::Operation;
@@ -74,6 +76,23 @@ pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
         }
     }
     Ok(types)
+}
+
+/// The IDs and texts of the enum labels that a type's values can contain, by the type's ID.
+pub type Labels = BTreeMap<u32, Vec<(u32, String)>>;
+
+/// Reads the labels of all enums, and of the arrays and domains that are built on them.
+pub async fn labels(connection: &mut Connection) -> Result<Labels, PgError> {
+    let sql = "WITH RECURSIVE uses (type, enum) AS (\
+                 SELECT oid, oid FROM pg_type WHERE typtype = 'e' \
+                 UNION SELECT t.oid, enum FROM uses \
+                   JOIN pg_type t ON type = coalesce(nullif(t.typbasetype, 0), t.typelem)) \
+               SELECT type, e.oid, enumlabel FROM uses JOIN pg_enum e ON enumtypid = enum";
+    let mut labels = Labels::new();
+    for row in connection.query(sql).await? {
+        labels.entry(number(&row, 0)).or_default().push((number(&row, 1), text(&row, 2)));
+    }
+    Ok(labels)
 }
 
 /// Lists the relations with these `relkind` codes, sorted by schema and name. `r` is a table and

@@ -19,6 +19,7 @@ use super::events::Source;
 use super::pgoutput::{self, Lsn, Message, Relation, ReplicationMessage, Tuple};
 use super::position::{DuplicateFilter, Position};
 use super::reader::{Batch, Reader, connect};
+use super::recent_rows::RecentRows;
 use super::restore;
 use super::rows::Table;
 use super::streamed::{StreamedTable, is_deleted, is_same_row};
@@ -148,6 +149,7 @@ impl Reader {
             duplicates: DuplicateFilter::new(&position),
             announced: BTreeMap::new(),
             tables: BTreeMap::new(),
+            recent_rows: RecentRows::default(),
             reported: Instant::now(),
             unacknowledged_reports: 0,
         };
@@ -332,6 +334,10 @@ impl Reader {
             if let Some(relation) = stream.announced.remove(id) {
                 stream.tables.insert(*id, self.streamed(queries, relation).await?);
             }
+        }
+        let is_excluded = |id| stream.tables.get(id).is_some_and(|known| known.table.is_none());
+        if !matches!(message.relations(), [id] if is_excluded(id)) {
+            stream.recent_rows.apply(message);
         }
         if let Message::Update { relation, old, new } = message
             && (old.is_some() || !self.config.cdc.skips(Operation::Update))
@@ -588,6 +594,7 @@ struct Stream {
     /// partitions whose changes it sends under their root table, and these must not be checked.
     announced: BTreeMap<u32, Relation>,
     tables: BTreeMap<u32, StreamedTable>,
+    recent_rows: RecentRows,
     reported: Instant,
     /// Number of status updates sent since the last message from the server.
     unacknowledged_reports: u32,

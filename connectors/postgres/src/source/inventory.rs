@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::json::Json;
 
+use super::catalog::Labels;
 use super::config::SourceConfig;
 use super::lineage::Lineage;
 use super::publication::Publication;
@@ -20,6 +21,8 @@ pub struct Inventory {
     /// A hash of the table filters; 0 if they have changed since the tables were listed.
     filters: u32,
     tables: BTreeMap<TableName, Entry>,
+    /// A hash of each enum label that the tables' columns can contain, by the label's ID.
+    labels: BTreeMap<u32, u32>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,6 +87,7 @@ pub struct Difference {
 /// The state of the database at one moment.
 pub struct Reading<'a> {
     pub relations: &'a Relations,
+    pub labels: &'a Labels,
     /// `None` until the connector has created it.
     pub publication: Option<&'a Publication>,
     pub via_partition_root: bool,
@@ -96,7 +100,9 @@ impl Inventory {
     /// Describes the captured tables.
     pub fn new(reading: &Reading<'_>) -> Inventory {
         let captured = reading.relations.iter().filter(|table| reading.captures(table));
+        let columns = captured.clone().flat_map(|table| &table.columns);
         Inventory {
+            labels: columns.flat_map(|column| reading.labels_of(column)).collect(),
             version: reading.version / 10_000,
             filters: reading.filters(),
             tables: captured.map(|table| (table.name.clone(), reading.entry(table))).collect(),
@@ -106,7 +112,9 @@ impl Inventory {
     /// Reads the result of [`to_json`](Self::to_json).
     pub fn from_json(json: &Json) -> Option<Inventory> {
         let tables = json.get("tables")?.elements().iter().map(Entry::from_json);
+        let label = |(id, hash): &(String, Json)| Some((id.parse().ok()?, number(hash)?));
         Some(Inventory {
+            labels: json.get("labels")?.members().iter().map(label).collect::<Option<_>>()?,
             version: number(json.get("version")?)?,
             filters: number(json.get("filters")?)?,
             tables: tables.collect::<Option<_>>()?,
@@ -116,7 +124,9 @@ impl Inventory {
     /// Serializes the inventory as the members of an object.
     pub fn to_json(&self) -> Vec<(&'static str, Json)> {
         let tables = self.tables.iter().map(|(name, entry)| entry.to_json(name));
+        let labels = self.labels.iter().map(|(id, hash)| (id.to_string(), i64::from(*hash).into()));
         vec![
+            ("labels", Json::object(labels)),
             ("version", i64::from(self.version).into()),
             ("filters", i64::from(self.filters).into()),
             ("tables", Json::Array(tables.collect())),
@@ -142,6 +152,9 @@ impl Inventory {
     pub fn adopt(&mut self, snapshot: Inventory) {
         for (name, entry) in snapshot.tables {
             self.tables.entry(name).or_insert(entry);
+        }
+        for (id, hash) in snapshot.labels {
+            self.labels.entry(id).or_insert(hash);
         }
     }
 
@@ -184,10 +197,15 @@ impl Inventory {
                 }
                 old => (!self.is_streamed_in_full(reading, table, old)).then_some(Change::Added),
             };
+            if matches!(difference.change, None | Some(Change::Altered)) {
+                difference.change = self.relabeling(reading, table, entry).or(difference.change);
+            }
             differences.push(difference);
         }
         for (name, old) in &self.tables {
-            if reading.relations.named(name).is_some() {
+            // An excluded table that takes the name does not replace the rows in the topic.
+            let has_name = reading.relations.named(name).is_some_and(|table| table.id == old.id);
+            if has_name || next.tables.contains_key(name) {
                 continue;
             }
             if reading.relations.get(old.id).is_some() {
@@ -207,6 +225,23 @@ impl Inventory {
             one.change.is_some() || !one.attached.is_empty() || !one.refiled.is_empty()
         });
         (next, differences)
+    }
+
+    /// Returns the change that renamed enum labels have caused in a table, which `entry` describes.
+    fn relabeling(
+        &self,
+        reading: &Reading<'_>,
+        table: &StoredTable,
+        entry: &Entry,
+    ) -> Option<Change> {
+        let is_renamed = |(id, hash)| self.labels.get(&id).is_some_and(|old| *old != hash);
+        let mut columns =
+            table.columns.iter().filter(|column| reading.labels_of(column).any(is_renamed));
+        if columns.clone().any(reading.is_key(table)) {
+            return Some(Change::Replaced);
+        }
+        let is_shown = |column: &StoredColumn| entry.names[usize::from(column.number) - 1] != 0;
+        columns.any(is_shown).then_some(Change::Altered)
     }
 
     /// Returns true if the stream has delivered everything that happened to a new table's rows.
@@ -253,6 +288,19 @@ impl Reading<'_> {
             && !self.lineage.hides(&table.name, self.config)
     }
 
+    /// Returns the IDs and hashes of the enum labels that a column can contain.
+    fn labels_of(&self, column: &StoredColumn) -> impl Iterator<Item = (u32, u32)> {
+        let labels = self.labels.get(&column.type_id).into_iter().flatten();
+        labels.map(|(id, label)| (*id, hash(label.bytes())))
+    }
+
+    /// Returns a test for the columns of a table that may be part of its record keys.
+    fn is_key(&self, table: &StoredTable) -> impl Fn(&StoredColumn) -> bool + use<> {
+        let (schema, name) = &table.name;
+        let custom = self.config.cdc.keys.for_table(schema, name, table.column_names().into_iter());
+        move |column| column.is_unique || custom.iter().flatten().any(|key| *key == column.name)
+    }
+
     fn entry(&self, table: &StoredTable) -> Entry {
         let (schema, name) = &table.name;
         let cdc = &self.config.cdc;
@@ -260,17 +308,13 @@ impl Reading<'_> {
         let aliases = self.lineage.aliases(table.id, &columns);
         let is_shown =
             |column: &StoredColumn| cdc.filter.has_column(schema, name, &column.name, &aliases);
-        let custom = cdc.keys.for_table(schema, name, columns.iter().copied()).unwrap_or_default();
-        let is_key = |column: &StoredColumn| column.is_unique || custom.contains(&column.name);
+        let is_key = self.is_key(table);
         let mut names = vec![0; table.columns.last().map_or(0, |last| usize::from(last.number))];
         for column in table.columns.iter().filter(|column| is_shown(column)) {
             names[usize::from(column.number) - 1] = name_hash(&column.name);
         }
-        // Widening an integer key changes no value, but a snapshot would add each row under a key
-        // with different bytes.
         let version = |is_selected: &dyn Fn(&StoredColumn) -> bool| {
-            let columns =
-                table.columns.iter().filter(|one| !one.is_integer_key && is_selected(one));
+            let columns = table.columns.iter().filter(|one| is_selected(one));
             short_hash(columns.flat_map(|column| column.version.to_le_bytes()))
         };
         let is_published = table.is_logged
@@ -397,7 +441,7 @@ impl Entry {
 }
 
 /// FNV-1a. The hashes are stored, so the function must never change.
-fn hash(bytes: impl Iterator<Item = u8>) -> u32 {
+pub fn hash(bytes: impl Iterator<Item = u8>) -> u32 {
     bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 

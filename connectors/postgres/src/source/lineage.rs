@@ -172,6 +172,7 @@ impl Lineage {
     /// Records a name that the filters exclude, which the table may have given up since.
     pub fn record_excluded(&mut self, id: u32, name: &TableName, config: &SourceConfig) {
         self.is_unsaved |= self.exclusions.record(id, name, config);
+        self.exclusions.release_if_swapped_in(id, &self.relations, config);
     }
 
     /// Forgets the tables that no longer existed at a time that the stream has passed. The renames of

@@ -25,6 +25,7 @@ mod preparation;
 mod publication;
 mod publishing;
 mod reader;
+mod recent_rows;
 mod relations;
 mod restore;
 mod rows;

@@ -40,13 +40,12 @@ pub struct StoredColumn {
     /// The column's number, which starts at 1 and is never reused.
     pub number: u16,
     pub name: String,
+    pub type_id: u32,
     /// The last transaction that altered the column.
     pub version: u32,
     /// Whether a unique index has the column.
     pub is_unique: bool,
     pub is_primary: bool,
-    /// Whether it is an integer column of the primary key.
-    pub is_integer_key: bool,
     /// Whether the rows that existed when the column was added got its default.
     pub is_backfilled: bool,
 }
@@ -171,10 +170,10 @@ fn parse_column(column: &Json) -> Option<StoredColumn> {
     Some(StoredColumn {
         number: number(column.get("number")?)?,
         name: text(column, "name")?,
+        type_id: number(column.get("type")?)?,
         version: number(column.get("version")?)?,
         is_unique: flag(column, "unique"),
         is_primary: flag(column, "primary"),
-        is_integer_key: flag(column, "integer_key"),
         is_backfilled: flag(column, "backfilled"),
     })
 }

@@ -28,10 +28,10 @@ CROSS JOIN LATERAL (
     json_agg(json_build_object(
       'number', a.attnum,
       'name', a.attname,
+      'type', a.atttypid::bigint,
       'version', a.xmin::text::bigint,
       'unique', a.attnum = ANY (unique_numbers),
       'primary', a.attnum = ANY (primary_numbers),
-      'integer_key', a.attnum = ANY (primary_numbers) AND a.atttypid IN (20, 21, 23),
       'backfilled', {HAS_MISSING}
     ) ORDER BY a.attnum) AS columns
   FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) own

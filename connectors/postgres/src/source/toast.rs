@@ -1,7 +1,7 @@
-//! Reads the large (TOAST) values that an update left unchanged, which the server does not send.
+//! Reads the large (TOAST) values that an update left unchanged, if no recent change has them.
 //!
-//! The table may already reflect later changes. That never leaves a copy wrong: a newer value has an
-//! event of its own, which follows. If the row is gone, the event keeps its placeholder, and the
+//! The table may already reflect later changes. That never leaves a copy wrong: the event for a newer
+//! value follows. If the row is gone, the event keeps its placeholder, and the
 //! row's delete follows. A renamed or rewritten column is followed by a snapshot.
 
 use ottla_connect_api::ConnectError;

@@ -17,7 +17,7 @@ use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::Refresh;
 use ottla_connectors_cdc::removals::{self, Scope};
 
-use super::catalog::{self, identifier, literal};
+use super::catalog::{self, Labels, identifier, literal};
 use super::commits::Commits;
 use super::config::SourceConfig;
 use super::events::{Source, TableDefinition};
@@ -41,6 +41,7 @@ const SAMPLE_ROWS: usize = 1000;
 /// The tables and the publication at one moment.
 pub struct Observation {
     pub relations: Arc<Relations>,
+    labels: Labels,
     publication: Option<Publication>,
     version: u32,
     /// All transactions with lower IDs had ended before the catalogs were read.
@@ -58,6 +59,7 @@ impl Observation {
         Ok(Observation {
             relations,
             horizon,
+            labels: catalog::labels(queries).await?,
             publication: catalog::publication(queries, publication).await?,
             version: catalog::version(queries).await?,
             lsn: catalog::wal_end(queries).await?,
@@ -73,6 +75,7 @@ impl Observation {
         let publication = self.publication();
         Reading {
             relations: &self.relations,
+            labels: &self.labels,
             publication,
             via_partition_root: publication.is_some_and(|known| known.via_partition_root),
             version: self.version,

@@ -175,6 +175,98 @@ fn topics_follow_truncations_migrations_and_partitions() {
 }
 
 #[test]
+fn topics_follow_renamed_labels_and_rewritten_keys() {
+    let Some(database) = Database::start() else { return };
+    let pipeline = Pipeline::start(
+        database,
+        &["srv.public.t", "srv.public.k", "srv.public.checks"],
+        "CREATE TABLE checks (id int PRIMARY KEY, n int); INSERT INTO checks VALUES (1, 0);
+        CREATE TYPE state AS ENUM ('new', 'paid'); CREATE DOMAIN phase AS state;
+        CREATE TABLE t (id int PRIMARY KEY, phase phase); INSERT INTO t VALUES (1, 'new'), (2, 'paid'), (3, 'new');
+        CREATE TABLE k (id state PRIMARY KEY); INSERT INTO k VALUES ('new'), ('paid')",
+    );
+    pipeline.configure("source", "key.converter.schemas.enable=true");
+    pipeline.expect_copy("t");
+    pipeline.sql("ALTER TYPE state ADD VALUE 'sent' BEFORE 'paid'");
+    pipeline.wait_for_check();
+    pipeline.wait_for_check();
+    pipeline.sql("INSERT INTO t VALUES (4, 'sent')");
+    assert_eq!(count(&pipeline.expect_copy("t"), "incremental"), 0);
+
+    for change in [
+        "ALTER TYPE state RENAME VALUE 'new' TO 'open'",
+        "ALTER TABLE t ALTER id TYPE int USING id + 2",
+        "ALTER TABLE t ALTER id TYPE bigint USING id * 2",
+    ] {
+        pipeline.sql(change);
+        pipeline.expect_copy("t");
+        pipeline.expect_copy("k");
+    }
+}
+
+#[test]
+fn an_update_has_its_large_value_although_the_row_is_gone() {
+    let Some(database) = Database::start() else { return };
+    let pipeline = Pipeline::start(
+        database,
+        &["srv.public.t"],
+        "CREATE TABLE t (id int PRIMARY KEY, n int, large text); ALTER TABLE t ALTER large SET STORAGE EXTERNAL;
+        INSERT INTO t VALUES (0, 0, 'small')",
+    );
+    pipeline.configure("source", "");
+    pipeline.expect_copy("t");
+    pipeline.sql(
+        "INSERT INTO t VALUES (1, 0, repeat('x', 5000)); UPDATE t SET n = 1 WHERE id = 1;
+        UPDATE t SET id = 2 WHERE id = 1; DELETE FROM t",
+    );
+    let records = pipeline.platform.read("srv.public.t", |all| count(all, r#""op":"d""#) == 3);
+    assert_eq!(count(&records, &"x".repeat(5000)), 3);
+}
+
+#[test]
+fn an_excluded_staging_table_is_captured_once_it_is_swapped_in() {
+    let Some(database) = Database::start() else { return };
+    let pipeline = Pipeline::start(
+        database,
+        &["srv.public.live", "srv.public.checks"],
+        "CREATE TABLE checks (id int PRIMARY KEY, n int); INSERT INTO checks VALUES (1, 0);
+        CREATE TABLE live (id int PRIMARY KEY, n int); INSERT INTO live VALUES (1, 0), (2, 0);
+        CREATE TABLE staging (LIKE live INCLUDING ALL); INSERT INTO staging VALUES (2, 1), (3, 1);
+        CREATE TABLE vault (id int PRIMARY KEY, card text); INSERT INTO vault VALUES (1, 'secret')",
+    );
+    pipeline.configure("source", "table.exclude.list=public.staging,public.vault");
+    pipeline.expect_copy("live");
+    let rotate = "ALTER TABLE live RENAME TO old; ALTER TABLE staging RENAME TO live;
+        ALTER TABLE old RENAME TO staging; UPDATE live SET n = n + 1";
+    for change in [
+        rotate,
+        rotate,
+        "DROP TABLE live",
+        "ALTER TABLE staging ADD more int; INSERT INTO staging VALUES (4, 4, 4); ALTER TABLE staging RENAME TO live",
+        "ALTER TABLE live RENAME n TO m; INSERT INTO live VALUES (5, 5, 5)",
+    ] {
+        pipeline.sql(change);
+        pipeline.wait_for_check();
+        if !change.starts_with("DROP") {
+            pipeline.expect_copy("live");
+        }
+    }
+
+    pipeline.sql(
+        "DROP TABLE live; ALTER TABLE vault RENAME TO live; INSERT INTO live VALUES (2, 'secret')",
+    );
+    until(
+        || pipeline.get("source", "status"),
+        |status| status.contains("excluded table public.vault"),
+    );
+    pipeline.wait_for_check();
+    pipeline.sql(
+        "DROP TABLE live; CREATE TABLE live (id int PRIMARY KEY); INSERT INTO live VALUES (9)",
+    );
+    assert_eq!(count(&pipeline.expect_copy("live"), "secret"), 0);
+}
+
+#[test]
 fn deletes_spare_other_tables_in_a_shared_topic() {
     let Some(database) = Database::start() else { return };
     let cases = [
@@ -287,7 +379,7 @@ fn excluded_tables_and_columns_stay_hidden_in_renamed_and_rebuilt_tables() {
 }
 
 #[test]
-fn old_keys_are_deleted_first_and_live_rows_never() {
+fn old_keys_are_deleted_before_their_rows_and_live_rows_never() {
     let Some(database) = Database::start() else { return };
     let pipeline = Pipeline::start(
         database,
@@ -302,13 +394,13 @@ fn old_keys_are_deleted_first_and_live_rows_never() {
     let rows = |count: usize| pipeline.platform.read("srv.public.t", |all| all.len() >= count);
     rows(1);
     pipeline.sql("ALTER TABLE t ALTER day TYPE timestamp");
-    rows(4);
+    rows(5);
     pipeline.sql("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, day)");
     let is_row = |record: &ConsumerRecord| {
         record.value_str().is_some_and(|text| text.contains(r#""op":"r""#))
     };
-    let are_rows: Vec<bool> = rows(7).iter().map(is_row).collect();
-    assert_eq!(are_rows, [true, false, false, true, false, false, true]);
+    let are_rows: Vec<bool> = rows(8).iter().map(is_row).collect();
+    assert_eq!(are_rows, [true, true, false, false, true, false, false, true]);
 
     // Some of these tables appear while the connector reads the catalogs.
     pipeline.sql(

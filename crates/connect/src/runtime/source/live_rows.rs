@@ -8,7 +8,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use ottla_connect_api::data::Value;
+use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
+
+use super::delete_events::members;
 
 /// Estimated memory for a key or a row, in addition to the serialized key.
 const ENTRY_BYTES: usize = 256;
@@ -21,13 +23,10 @@ pub struct StoredKey {
     pub partition: i32,
 }
 
-enum Entry<T> {
-    Live(Vec<(StoredKey, T)>),
-    /// The source has emitted the row again, so no version of it may be deleted.
-    Refreshed,
-}
+/// The keys that have one hash.
+type Entry<T> = Vec<(StoredKey, T)>;
 
-/// The rows whose keys have a [`key_hash`] in a range. `T` describes how to delete a row.
+/// The rows whose keys have a [`row_hash`] in a range. `T` describes a key's latest record.
 pub struct LiveRows<T> {
     hashes: RangeInclusive<u64>,
     entries: BTreeMap<u64, Entry<T>>,
@@ -41,23 +40,29 @@ impl<T> LiveRows<T> {
         Self { hashes: first_hash..=u64::MAX, entries: BTreeMap::new(), bytes: 0, bytes_max }
     }
 
-    /// Applies the next record of a key. `row` is `None` if the key has no row to delete.
+    /// Applies the next record of a key. `row` is `None` if nothing needs to be known about the key.
     pub fn set(&mut self, hash: u64, key: &StoredKey, row: Option<T>) {
-        self.change(hash, |entry| {
-            let Entry::Live(rows) = entry else { return };
-            rows.retain(|(known, _)| known != key);
-            if let Some(row) = row {
-                // A consumed key shares its memory with a whole fetch response.
-                let bytes = Bytes::copy_from_slice(&key.bytes);
-                rows.reserve_exact(1);
-                rows.push((StoredKey { bytes, partition: key.partition }, row));
-            }
-        });
-    }
-
-    /// Excludes a key, whatever records of it came before or will follow.
-    pub fn refresh(&mut self, hash: u64) {
-        self.change(hash, |entry| *entry = Entry::Refreshed);
+        if !self.hashes.contains(&hash) {
+            return;
+        }
+        let mut entry = self.entries.remove(&hash).unwrap_or_default();
+        self.bytes -= size(&entry);
+        entry.retain(|(known, _)| known != key);
+        if let Some(row) = row {
+            // A consumed key shares its memory with a whole fetch response.
+            let bytes = Bytes::copy_from_slice(&key.bytes);
+            entry.reserve_exact(1);
+            entry.push((StoredKey { bytes, partition: key.partition }, row));
+        }
+        if !entry.is_empty() {
+            self.bytes += size(&entry);
+            self.entries.insert(hash, entry);
+        }
+        while self.bytes > self.bytes_max && self.entries.len() > 1 {
+            let (last, entry) = self.entries.pop_last().expect("there are entries");
+            self.bytes -= size(&entry);
+            self.hashes = *self.hashes.start()..=last - 1;
+        }
     }
 
     /// Returns the first hash that did not fit.
@@ -65,42 +70,43 @@ impl<T> LiveRows<T> {
         self.hashes.end().checked_add(1)
     }
 
-    /// Returns the rows with the hashes of their keys.
-    pub fn into_rows(self) -> Vec<(u64, StoredKey, T)> {
-        let mut all = Vec::new();
-        for (hash, entry) in self.entries {
-            if let Entry::Live(rows) = entry {
-                all.extend(rows.into_iter().map(|(key, row)| (hash, key, row)));
-            }
-        }
-        all
-    }
-
-    fn change(&mut self, hash: u64, change: impl FnOnce(&mut Entry<T>)) {
-        if !self.hashes.contains(&hash) {
-            return;
-        }
-        let mut entry = self.entries.remove(&hash).unwrap_or(Entry::Live(Vec::new()));
-        self.bytes -= entry.bytes();
-        change(&mut entry);
-        if entry.bytes() > 0 {
-            self.bytes += entry.bytes();
-            self.entries.insert(hash, entry);
-        }
-        while self.bytes > self.bytes_max && self.entries.len() > 1 {
-            let (last, entry) = self.entries.pop_last().expect("there are entries");
-            self.bytes -= entry.bytes();
-            self.hashes = *self.hashes.start()..=last - 1;
-        }
+    /// Returns the keys, grouped by their hash.
+    pub fn into_rows(self) -> impl Iterator<Item = Entry<T>> {
+        self.entries.into_values()
     }
 }
 
-impl<T> Entry<T> {
-    fn bytes(&self) -> usize {
-        match self {
-            Entry::Live(rows) => rows.iter().map(|(key, _)| ENTRY_BYTES + key.bytes.len()).sum(),
-            Entry::Refreshed => ENTRY_BYTES / 4,
+fn size<T>(entry: &Entry<T>) -> usize {
+    entry.iter().map(|(key, _)| ENTRY_BYTES + key.bytes.len()).sum()
+}
+
+/// Hashes a key so that the hash also survives a new unit of time, and the loss of trailing spaces.
+pub fn row_hash(key: &SchemaAndValue) -> u64 {
+    key_hash(&without_unit(&key.value, key.schema.as_deref()))
+}
+
+fn without_unit(value: &Value, schema: Option<&Schema>) -> Value {
+    const MILLISECOND_NS: i128 = 1_000_000;
+    let nanoseconds = |count: i128, unit_ns: i128| Value::String((count * unit_ns).to_string());
+    let unit_ns = match schema.and_then(|schema| schema.name.as_deref()) {
+        Some("io.debezium.time.Date") => 86_400_000 * MILLISECOND_NS,
+        Some("io.debezium.time.Time" | "io.debezium.time.Timestamp") => MILLISECOND_NS,
+        Some("io.debezium.time.MicroTime" | "io.debezium.time.MicroTimestamp") => 1000,
+        _ => 1,
+    };
+    match value {
+        Value::Struct(_) | Value::Map(_) => {
+            let field = |(name, value)| {
+                let own = schema.and_then(|schema| schema.field(name));
+                without_unit(value, own.map(|(_, own)| &**own))
+            };
+            Value::Array(members(value).into_iter().map(field).collect())
         }
+        Value::String(text) => Value::String(text.trim_end_matches(' ').to_owned()),
+        Value::Date(ms) => nanoseconds((*ms).into(), MILLISECOND_NS),
+        Value::Int32(count) => nanoseconds((*count).into(), unit_ns),
+        Value::Int64(count) => nanoseconds((*count).into(), unit_ns),
+        other => other.clone(),
     }
 }
 
@@ -147,15 +153,14 @@ mod tests {
             let mut rows = LiveRows::new(first, 20 * ENTRY_BYTES);
             let key = |id: i32| StoredKey { bytes: id.to_string().into(), partition: 0 };
             let hash = |id| key_hash(&Value::Int32(id));
-            (0..300).step_by(3).for_each(|id| rows.refresh(hash(id)));
             (0..300).for_each(|id| rows.set(hash(id), &key(id), Some(id)));
             (1..300).step_by(3).for_each(|id| rows.set(hash(id), &key(id), None));
             next = rows.next_hash();
-            found.extend(rows.into_rows().into_iter().map(|(_, _, id)| id));
+            found.extend(rows.into_rows().flatten().map(|(_, id)| id));
             passes += 1;
         }
         found.sort_unstable();
-        assert_eq!(found, (2..300).step_by(3).collect::<Vec<_>>());
+        assert_eq!(found, (0..300).filter(|id| id % 3 != 1).collect::<Vec<_>>());
         assert!(passes > 5);
     }
 

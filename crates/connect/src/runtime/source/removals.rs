@@ -6,7 +6,10 @@
 //! support, a removal spans several transactions, so that its size cannot make one time out.
 //!
 //! A delete has the key bytes that the topic has, so that compaction removes the row. A mark already
-//! deletes the rows whose keys have an outdated [shape](KeyShape).
+//! deletes the keys that have other fields, because nothing shows which new keys replace them. Keys
+//! that only have other types remain until their rows have [new versions](versions).
+
+mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use ottla_client::{
     TimestampType,
 };
 use ottla_connect_api::config::Properties;
-use ottla_connect_api::data::SchemaAndValue;
+use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::removal::{Removal, Scope};
@@ -28,9 +31,10 @@ use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
 
+use self::versions::{Outcome, Stale, State, Version};
 use super::delete_events::{Filler, KeyValues, Template, member, tombstone};
 use super::key_shape::KeyShape;
-use super::live_rows::{LiveRows, StoredKey, key_hash};
+use super::live_rows::{LiveRows, StoredKey, key_hash, row_hash};
 use super::ownership::{Ownership, Samples, Verdict, Writers};
 use super::topic_reader::{Offsets, TopicReader};
 use super::{Commits, SourceRunner, handle_send_error};
@@ -90,6 +94,14 @@ enum Event {
     /// The key's values, and the row's own template if it has one.
     Derived(KeyValues, Option<Arc<Template>>),
     Built(Box<ConnectRecord>),
+}
+
+/// The part of a topic that a removal reads.
+struct Span<'a> {
+    start: &'a Offsets,
+    /// The offsets from which records are known to be current.
+    mark: &'a Offsets,
+    end: &'a Offsets,
 }
 
 enum Failure {
@@ -341,47 +353,136 @@ impl SourceRunner {
                 plan.add_gap(UNREADABLE);
             }
         }
-        let partitions = end.by_partition.len() as i32;
-        let policy = ErrorPolicy::new(&Properties::new());
+        let span = Span { start: &start, mark, end };
         let mut count = 0_u64;
+        let mut has_replaced_keys = false;
+        let mut repeats_all = false;
         let mut next_hash = Some(0);
         while let Some(first_hash) = next_hash {
-            let mut rows = LiveRows::new(first_hash, KEYS_BYTES_MAX);
-            reader.seek(&start, end).await?;
-            while let Some(records) = reader.next().await? {
-                for record in records {
-                    let is_refreshed = record.offset >= mark.get(record.partition);
-                    let Ok(Some(stored)) =
-                        self.stages.to_record(&policy, &record, &mut |_| {}).await
-                    else {
-                        plan.add_gap(UNREADABLE);
-                        if is_refreshed {
-                            // Any of the older rows could be the one that this record refreshes.
-                            return Ok(());
-                        }
-                        continue;
-                    };
-                    if is_refreshed {
-                        rows.refresh(key_hash(&stored.key.value));
-                    } else {
-                        plan.collect(&mut rows, &record, &stored, task);
-                    }
-                }
-            }
+            let Some(rows) = self.read_keys(plan, reader, &span, first_hash, task).await? else {
+                return Ok(());
+            };
             next_hash = rows.next_hash();
             let mut deliveries = Vec::new();
-            for (hash, key, row) in rows.into_rows() {
-                for record in self.deletes(plan, hash, &key, row, partitions).await? {
-                    deliveries.extend(self.dispatch(record).await?);
+            for Outcome { stale, refreshed } in rows.into_rows().map(Outcome::of) {
+                if !refreshed.is_empty() {
+                    has_replaced_keys |= !stale.is_empty();
+                    continue;
                 }
-                count += 1;
-                if deliveries.len() >= DELETES_MAX {
-                    self.settle(std::mem::take(&mut deliveries), task).await?;
+                for stale in stale {
+                    // A sink may convert this key to the key of any row.
+                    repeats_all |= stale.is_outdated && plan.request.scope == Scope::Unrefreshed;
+                    let records = self.deletes(plan, stale, span.partitions()).await?;
+                    self.dispatch_together(records, &mut deliveries, task).await?;
+                    count += 1;
                 }
             }
             self.settle(deliveries, task).await?;
         }
+        if has_replaced_keys || repeats_all {
+            count += self.replace_keys(plan, reader, &span, repeats_all, task).await?;
+        }
         tracing::info!(task = %self.id, topic = plan.topic, rows = count, "deletes derived from the topic");
+        Ok(())
+    }
+
+    /// Deletes the old keys of refreshed rows, and follows each delete with the row's latest record.
+    /// Returns the number of deleted keys.
+    async fn replace_keys(
+        &mut self,
+        plan: &mut Plan,
+        reader: &mut TopicReader,
+        span: &Span<'_>,
+        repeats_all: bool,
+        task: &mut dyn SourceTask,
+    ) -> Result<u64, Failure> {
+        let mut count = 0;
+        let mut next_hash = Some(0);
+        while let Some(first_hash) = next_hash {
+            let Some(rows) = self.read_keys(plan, reader, span, first_hash, task).await? else {
+                break;
+            };
+            next_hash = rows.next_hash();
+            let mut repeated = BTreeMap::new();
+            for Outcome { mut stale, refreshed } in rows.into_rows().map(Outcome::of) {
+                if repeats_all || !stale.is_empty() {
+                    let with_deletes = |position| (position, std::mem::take(&mut stale));
+                    repeated.extend(refreshed.into_iter().map(with_deletes));
+                }
+            }
+            let mut deliveries = Vec::new();
+            reader.seek(span.start, span.end).await?;
+            while let Some(records) = reader.next().await? {
+                for record in records {
+                    let ConsumerRecord { partition, offset, key, value, headers, .. } = record;
+                    let Some(stale) = repeated.remove(&(partition, offset)) else { continue };
+                    let mut records = Vec::new();
+                    for stale in stale {
+                        records.extend(self.deletes(plan, stale, span.partitions()).await?);
+                        count += 1;
+                    }
+                    let topic = plan.topic.clone();
+                    let timestamp = None;
+                    records.push(ProducerRecord {
+                        topic,
+                        partition: None,
+                        timestamp,
+                        key,
+                        value,
+                        headers,
+                    });
+                    records.iter_mut().for_each(|record| record.partition = Some(partition));
+                    self.dispatch_together(records, &mut deliveries, task).await?;
+                }
+            }
+            self.settle(deliveries, task).await?;
+        }
+        Ok(count)
+    }
+
+    /// Reads the keys whose hashes follow `first_hash`, as many as fit in memory. Returns `None` if
+    /// a refreshed record is unreadable, because it could belong to any of the older rows.
+    async fn read_keys(
+        &mut self,
+        plan: &mut Plan,
+        reader: &mut TopicReader,
+        span: &Span<'_>,
+        first_hash: u64,
+        task: &mut dyn SourceTask,
+    ) -> Result<Option<LiveRows<Version<Row>>>, Failure> {
+        let policy = ErrorPolicy::new(&Properties::new());
+        let mut rows = LiveRows::new(first_hash, KEYS_BYTES_MAX);
+        reader.seek(span.start, span.end).await?;
+        while let Some(records) = reader.next().await? {
+            for record in records {
+                let is_refreshed = record.offset >= span.mark.get(record.partition);
+                let Ok(Some(stored)) = self.stages.to_record(&policy, &record, &mut |_| {}).await
+                else {
+                    plan.add_gap(UNREADABLE);
+                    if is_refreshed {
+                        return Ok(None);
+                    }
+                    continue;
+                };
+                plan.collect(&mut rows, &record, &stored, is_refreshed, task);
+            }
+        }
+        Ok(Some(rows))
+    }
+
+    /// Sends records that must be in one transaction.
+    async fn dispatch_together(
+        &mut self,
+        records: Vec<ProducerRecord>,
+        deliveries: &mut Vec<Delivery>,
+        task: &mut dyn SourceTask,
+    ) -> Result<(), ConnectError> {
+        for record in records {
+            deliveries.extend(self.dispatch(record).await?);
+        }
+        if deliveries.len() >= DELETES_MAX {
+            self.settle(std::mem::take(deliveries), task).await?;
+        }
         Ok(())
     }
 
@@ -389,11 +490,10 @@ impl SourceRunner {
     async fn deletes(
         &mut self,
         plan: &mut Plan,
-        hash: u64,
-        key: &StoredKey,
-        row: Row,
+        stale: Stale<Row>,
         partitions: i32,
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
+        let Stale { key, hash, row, .. } = stale;
         let is_adopted = matches!(row.event, Event::Derived(_, Some(_)));
         let event = match (row.event, &plan.format) {
             (Event::Built(event), _) => *event,
@@ -462,6 +562,12 @@ impl SourceRunner {
     }
 }
 
+impl Span<'_> {
+    fn partitions(&self) -> i32 {
+        self.end.by_partition.len() as i32
+    }
+}
+
 impl Plan {
     /// Identifies the table. A task that builds its own deletes names it in the event's key, because
     /// its tables can share a topic before any transform.
@@ -473,9 +579,10 @@ impl Plan {
     /// Applies a record of the topic to the rows. `stored` is the converted record.
     fn collect(
         &mut self,
-        rows: &mut LiveRows<Row>,
+        rows: &mut LiveRows<Version<Row>>,
         record: &ConsumerRecord,
         stored: &ConnectRecord,
+        is_refreshed: bool,
         task: &dyn SourceTask,
     ) {
         let event = self.event(stored, task);
@@ -486,23 +593,31 @@ impl Plan {
             }
             return;
         };
-        let event = event.filter(|_| self.applies_to(&stored.key));
-        let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
-        let key_schema = header.and_then(|header| header.value.as_deref());
-        let row =
-            event.map(|event| Row { event, key_schema: key_schema.map(Bytes::copy_from_slice) });
-        let key = StoredKey { bytes, partition: record.partition };
-        rows.set(key_hash(&stored.key.value), &key, row);
-    }
-
-    /// Returns true if the request deletes a row with this key.
-    fn applies_to(&mut self, key: &SchemaAndValue) -> bool {
-        let is_current = self.shape.as_ref().map(|shape| shape.matches(&KeyShape::of(key)));
-        match self.request.scope {
+        let shapes = self.shape.as_ref().map(|current| (current, KeyShape::of(&stored.key)));
+        let has_same_names = shapes.as_ref().map(|(current, own)| current.has_same_names(own));
+        let is_outdated = shapes.is_some_and(|(current, own)| !current.matches(&own));
+        let is_in_scope = match self.request.scope {
             Scope::All => true,
-            Scope::Mark => is_current == Some(false),
-            Scope::Unrefreshed => is_current == Some(true),
-        }
+            Scope::Mark => has_same_names == Some(false),
+            Scope::Unrefreshed => has_same_names == Some(true),
+        };
+        let value = &stored.value.value;
+        let is_delete = value.is_null() || member(value, "op").and_then(Value::as_str) == Some("d");
+        let state = match event {
+            Some(_) if is_refreshed => Some(State::Refreshed(record.offset)),
+            Some(event) if is_in_scope => {
+                let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
+                let key_schema = header.and_then(|header| header.value.as_deref());
+                Some(State::Old(Row { event, key_schema: key_schema.map(Bytes::copy_from_slice) }))
+            }
+            None if is_delete && is_outdated => Some(State::Deleted),
+            None if !is_delete && is_refreshed => Some(State::Foreign),
+            _ => None,
+        };
+        let hash = key_hash(&stored.key.value);
+        let timestamp = record.timestamp;
+        let version = state.map(|state| Version { hash, is_outdated, timestamp, state });
+        rows.set(row_hash(&stored.key), &StoredKey { bytes, partition: record.partition }, version);
     }
 
     /// Returns the delete for a record of the topic, or `None` if it is not a row of the table.

@@ -25,7 +25,12 @@ const FIRST_SETTINGS: [(&str, &str); 3] = [
 ];
 
 /// Statements, each with the table that they change.
-const CHANGES: [(&str, &str); 9] = [
+const CHANGES: [(&str, &str); 11] = [
+    ("backup", "CREATE TABLE backup (PRIMARY KEY (id)) AS SELECT id, n, secret FROM t WHERE n > 0"),
+    (
+        "rebuilt",
+        "CREATE TABLE rebuilt (id INT PRIMARY KEY, n INT, secret INT); INSERT INTO rebuilt SELECT * FROM t",
+    ),
     ("t", "ALTER TABLE t MODIFY n DECIMAL(4, 0), RENAME COLUMN secret TO tax"),
     ("t", "ALTER TABLE t DROP n; ALTER TABLE t ADD n INT NOT NULL DEFAULT 5"),
     (
@@ -69,7 +74,7 @@ impl Pipeline {
     /// Checks that the statements that leave a row in its table do not delete it from the topic.
     async fn assert_remaining_rows_get_no_deletes(&mut self) {
         self.database.sql(
-            "CREATE TABLE kept (id INT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
+            "CREATE TABLE kept (id BIGINT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
              SET binlog_format = STATEMENT;
              CREATE TEMPORARY TABLE kept (id INT); TRUNCATE kept; DROP TEMPORARY TABLE kept",
         );
@@ -87,6 +92,41 @@ impl Pipeline {
         let is_resent = |events: &Events| keys(events, "r").iter().any(|key| key == r#"{"k":5}"#);
         self.events.until(&self.worker, is_resent).await;
         assert_eq!(keys(&self.events, "d"), [r#"{"id":0}"#]);
+    }
+
+    /// Checks that a sink that takes a date for its midnight lacks at most one row at a time.
+    async fn assert_new_key_type_keeps_the_copy_filled(&mut self) {
+        self.database.sql(
+            "CREATE TABLE days (day DATE PRIMARY KEY, id INT, n INT);
+             INSERT INTO days VALUES ('2026-01-01', 1, 0), ('2026-01-02', 2, 0), ('2026-01-03', 3, 0);
+             ALTER TABLE days MODIFY day DATETIME",
+        );
+        let operations = |events: &Events| -> String {
+            let is_own = |event: &&Json| at(event, "topic").as_str() == Some("srv.inventory.days");
+            let own = events.all.iter().filter(is_own);
+            own.filter_map(|event| at(event, "value.payload.op").as_str()).collect()
+        };
+        self.events.until(&self.worker, |events| operations(events).len() >= 12).await;
+        assert_eq!(operations(&self.events), "cccrrrdrdrdr");
+        self.assert_copied("days").await;
+    }
+
+    /// Checks that a snapshot does not undo a change that the server has logged but not committed.
+    async fn assert_snapshot_waits_for_slow_commit(&mut self) {
+        self.database.sql(
+            "CREATE TABLE slow (id INT PRIMARY KEY, n INT);
+             INSERT INTO slow WITH RECURSIVE ids (id) AS (SELECT 1 UNION SELECT id + 1 FROM ids WHERE id < 200)
+               SELECT id, 0 FROM ids;
+             ALTER TABLE slow ADD more INT NOT NULL;
+             SET GLOBAL sync_binlog = 0, GLOBAL binlog_group_commit_sync_delay = 1000000;
+             UPDATE slow SET n = 1; SET GLOBAL binlog_group_commit_sync_delay = 0",
+        );
+        let is_last = |event: &Json| {
+            at(event, "value.payload.op").as_str() == Some("r")
+                && at(event, "key.payload.id").as_i64() == Some(200)
+        };
+        self.events.until(&self.worker, |events| events.all.iter().any(is_last)).await;
+        self.assert_copied("slow").await;
     }
 
     /// Waits until the stored offset is past all changes, and has no pending snapshot.
@@ -141,7 +181,13 @@ async fn topics_follow_their_tables(database: Database) {
         pipeline.database.sql(statements);
         pipeline.assert_copied(table).await;
     }
+    let status = pipeline.worker.send("GET", "/connectors/srv/status", None).1;
+    assert!(status.contains("inventory.backup looks like a copy of inventory.t,"), "{status}");
     pipeline.assert_remaining_rows_get_no_deletes().await;
+    pipeline.assert_new_key_type_keeps_the_copy_filled().await;
+    if !pipeline.database.is_mariadb {
+        pipeline.assert_snapshot_waits_for_slow_commit().await;
+    }
 
     // The connector reads these statements when their table is already gone.
     pipeline.stop();
