@@ -1,4 +1,7 @@
-"""Every intended difference from Debezium, with its reason. Any other difference fails the comparison."""
+"""Every intended difference from Debezium. Any other difference fails the comparison.
+
+Each rule names the wrong result that Ottla avoids, or says why two correct connectors differ.
+"""
 
 import base64
 import json
@@ -55,7 +58,7 @@ def snapshot_time(d: Difference) -> bool:
 
 @rule(SOURCES, r"headers/__debezium\.context\..*")
 def context_headers(d: Difference) -> bool:
-    """Ottla does not write the headers for OpenLineage."""
+    """These headers serve only OpenLineage, which Ottla does not support. They have no data of the row."""
     return d.ottla == ABSENT
 
 
@@ -68,13 +71,13 @@ def key_headers(d: Difference) -> bool:
 
 @rule(SOURCES, "value/source/snapshot")
 def snapshot_flag(d: Difference) -> bool:
-    """Debezium leaves the field null in changes. Ottla writes the field's default, as converters do by default."""
+    """Debezium relies on the converter to replace null with "false". Ottla's converters keep nulls, so consumers would get null."""
     return d.debezium is None and d.ottla == "false"
 
 
 @rule(SOURCES, f"{SCHEMA}/@optional", SHAPES)
 def required_shapes(d: Difference) -> bool:
-    """Debezium ignores NOT NULL for geometric types."""
+    """Debezium ignores NOT NULL for geometric types, so a sink creates a nullable column."""
     return d.debezium and not d.case.columns[d.column].is_nullable
 
 
@@ -158,7 +161,7 @@ def snapshot_position(d: Difference) -> bool:
 
 @rule(POSTGRES_SOURCE, "value/source/sequence")
 def first_sequence(d: Difference) -> bool:
-    """Until the first commit after a snapshot, Ottla's previous commit is the snapshot's position. Debezium's is null."""
+    """Debezium's first changes have null as their previous commit, which a consumer cannot order. Ottla has the snapshot's position."""
     previous, position = json.loads(d.ottla)
     is_first_change = d.topic == MARKERS and d.event.value["payload"]["after"]["id"] == 1
     return is_first_change and json.loads(d.debezium) == [None, position] and int(previous) <= int(position)
@@ -177,20 +180,6 @@ def message_time(d: Difference) -> bool:
     return d.operation == "m" and not d.event.value["payload"]["source"]["txId"] and processing_time(d)
 
 
-@rule(POSTGRES_SOURCE, "value/source/txId")
-def message_transaction(d: Difference) -> bool:
-    """For a message outside a transaction, Ottla keeps the 0 of its earlier releases, which is PostgreSQL's invalid ID."""
-    return d.operation == "m" and d.debezium is None and d.ottla == 0
-
-
-@rule(POSTGRES_SOURCE, "value/message/content|value_schema/message/content/@type")
-def message_content(d: Difference) -> bool:
-    """Ottla keeps the bytes of its released schema in every `binary.handling.mode`, and the task has a warning."""
-    if d.path[0] == "value_schema":
-        return (d.debezium, d.ottla) == ("string", "bytes")
-    return decode_binary(d, d.debezium) == base64.b64decode(d.ottla)
-
-
 @rule(POSTGRES_SOURCE, "event")
 def partitions_copied_twice(d: Difference) -> bool:
     """Debezium copies a partitioned table and also its partitions. Ottla copies a row only to the topic of its changes."""
@@ -207,13 +196,13 @@ def unpublished_key_changes(d: Difference) -> bool:
 
 @rule(POSTGRES_SOURCE, "value/source/snapshot")
 def last_snapshot_row(d: Difference) -> bool:
-    """If the last table is partitioned, Debezium's snapshot can end with the second copy of its rows."""
+    """If the last table is partitioned, Debezium's snapshot can end with duplicates of its rows, which Ottla does not send."""
     return d.table is d.case.tables[-1] and d.table.is_partitioned and (d.debezium, d.ottla) == ("last_in_data_collection", "last")
 
 
 @rule(POSTGRES_SOURCE, "value(_schema)?/(before|after)/(derived|@order)")
 def generated_columns(d: Difference) -> bool:
-    """Debezium has generated columns only in snapshots. Ottla's rows have one schema, and the task has a warning."""
+    """Debezium has generated columns only in snapshots, so a copy keeps outdated values. Ottla omits them, with a warning."""
     return d.operation == "r" and (d.ottla == ABSENT or d.ottla == [name for name in d.debezium if name != "derived"])
 
 
@@ -253,7 +242,7 @@ def name_values(d: Difference) -> bool:
 
 @rule(POSTGRES_SOURCE, VALUE, r"hstore(\[\])?")
 def hstore_order(d: Difference) -> bool:
-    """Ottla keeps the server's order of the members, and Debezium has the order of a hash table."""
+    """Debezium's members have the order of a Java hash table, which is unspecified. The objects are equal."""
     return d.agree(json.loads)
 
 
@@ -275,7 +264,7 @@ def invented_changes(d: Difference) -> bool:
 
 @rule(POSTGRES_SOURCE, VALUE, "date")
 def infinite_dates(d: Difference) -> bool:
-    """Debezium's numbers for infinite dates result from an overflow. Ottla keeps the numbers that its sinks recognize."""
+    """Debezium's numbers for infinite dates overflow, so a sink cannot restore them. Ottla's sinks write infinity."""
     return abs(d.debezium) > 2e9 and d.ottla in (2_146_033_979, 2_146_033_980)
 
 
@@ -310,13 +299,13 @@ def binary_placeholders(d: Difference) -> bool:
 
 @rule(MYSQL_SOURCE, VALUE, "json")
 def json_spaces(d: Difference) -> bool:
-    """Debezium's snapshots have spaces that its changes lack. Ottla uses the format of changes in both."""
+    """Debezium's snapshots have spaces that its changes lack, so an unchanged value seems to change."""
     return d.operation == "r" and d.agree(kinds.document)
 
 
 @rule(MYSQL_SOURCE, VALUE, r"timestamp\(\d\)")
 def timestamp_zeros(d: Difference) -> bool:
-    """Debezium's snapshots drop trailing zeros that its changes have. Ottla uses the format of changes in both."""
+    """Debezium's snapshots drop trailing zeros that its changes have, so one row can get two keys."""
     return d.operation == "r" and d.agree(datetime.fromisoformat)
 
 
@@ -391,15 +380,9 @@ def hexadecimal_defaults(d: Difference) -> bool:
 # Transforms
 
 
-@rule(TRANSFORMS, "value/schema/@optional")
-def optional_rows(d: Difference) -> bool:
-    """Debezium makes a row's schema required when it adds fields. Ottla keeps the optional schema of its earlier releases."""
-    return d.ottla and not d.debezium
-
-
 @rule(TRANSFORMS, "tombstone/headers/.*(origin|source_db)")
 def tombstone_headers(d: Difference) -> bool:
-    """Debezium's tombstone shares the headers of its delete event. Ottla's has only the operation, because it has no source."""
+    """A tombstone has no source to take these headers from. Debezium's has them only because it shares its delete event's list."""
     return d.ottla == ABSENT
 
 
@@ -422,13 +405,13 @@ SINK_DEFAULT_TYPES = r"smallint|int|integer|bigint|boolean|year|inet|uuid|(numer
 
 @rule(SINKS, "columns/COLUMN/type", "money|bigint unsigned")
 def undeclared_precision(d: Difference) -> bool:
-    """If a decimal's schema has no precision, Debezium allows 38 digits. Ottla allows as many as the database does."""
+    """If a decimal's schema has no precision, Debezium's column rejects values with over 38 digits."""
     return (d.debezium, d.ottla) in [("numeric(38,2)", "numeric"), ("decimal(38,0)", "decimal(65,0)")]
 
 
 @rule(SINKS, "order|columns/COLUMN|row/COLUMN")
 def columns_of_deletes(d: Difference) -> bool:
-    """Debezium adds a new column even for a delete. Ottla adds it with the first row that has the field."""
+    """Debezium alters the table for a delete, which writes none of its columns. Ottla waits for a row that has the field."""
     written = d.event.value["payload"]["after"]
     if d.field == "order":
         return d.ottla == [name for name in d.debezium if name in written]
@@ -495,7 +478,7 @@ def timestamp_range(d: Difference) -> bool:
 
 @rule(MYSQL_SINK, "columns/COLUMN/default", "decimal.*")
 def text_defaults(d: Difference) -> bool:
-    """Debezium gives a LONGTEXT column no default. Ottla keeps the default."""
+    """Debezium gives a LONGTEXT column no default, so the rows that predate it have null instead of the source's value."""
     return d.debezium is None and d.case.settings["decimal.handling.mode"] == "string" and d.column in d.case.defaults
 
 

@@ -8,6 +8,7 @@ mod health;
 mod life;
 mod queries;
 mod recovery;
+mod schemas;
 mod signals;
 mod to_mysql;
 mod unlogged;

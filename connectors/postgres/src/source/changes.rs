@@ -24,7 +24,6 @@ use super::restore;
 use super::rows::Table;
 use super::streamed::{StreamedTable, is_deleted, is_same_row};
 use super::toast::Lookup;
-use super::types::BinaryMode;
 use crate::connection::{Connection, Purpose};
 use crate::error::{PgError, UNDEFINED_OBJECT, failed};
 
@@ -406,7 +405,7 @@ impl Reader {
                 return Ok(());
             }
             Message::Text { prefix, content } => {
-                self.add_message(stream, lsn, &prefix, content);
+                self.add_message(stream, lsn, &prefix, &content);
                 return Ok(());
             }
             Message::Other => return Ok(()),
@@ -466,7 +465,7 @@ impl Reader {
     }
 
     /// Adds the event for a logical decoding message.
-    fn add_message(&mut self, stream: &mut Stream, lsn: Lsn, prefix: &str, content: Vec<u8>) {
+    fn add_message(&mut self, stream: &mut Stream, lsn: Lsn, prefix: &str, content: &[u8]) {
         let position = self.position.clone().unwrap_or_default();
         let position = match stream.transaction {
             // A message's LSN is the end of its WAL record, where a commit record may begin.
@@ -483,12 +482,6 @@ impl Reader {
             self.position = Some(position);
             return;
         }
-        if self.config.modes.binary != BinaryMode::Bytes {
-            warnings::warn(
-                "message content",
-                "binary.handling.mode does not apply to logical decoding messages, whose content is bytes",
-            );
-        }
         let now_ns = now_ns();
         let source = Source {
             server: self.config.cdc.name.clone(),
@@ -499,7 +492,7 @@ impl Reader {
             last_commit: position.last_commit,
             snapshot: "false",
         };
-        let event = self.messages.event(prefix, content.into(), &source, now_ns / 1_000_000);
+        let event = self.messages.event(prefix, content, &source, now_ns / 1_000_000);
         self.add(vec![event], position);
     }
 

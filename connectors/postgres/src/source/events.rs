@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_cdc::envelope::{self, Operation, Origin, transaction_schema};
 use ottla_connectors_cdc::naming::Naming;
-use ottla_connectors_cdc::representations::{optional, required};
+use ottla_connectors_cdc::representations::{BinaryMode, optional, required};
 
 use super::pgoutput::Lsn;
 
@@ -42,6 +41,7 @@ pub struct Source {
     pub server: String,
     pub database: String,
     pub commit_us: i64,
+    /// The transaction's ID, or 0 if there is none.
     pub transaction: i64,
     pub lsn: Lsn,
     pub last_commit: Option<Lsn>,
@@ -67,7 +67,7 @@ impl Source {
         let own = [
             text(table_schema),
             text(table),
-            Value::Int64(self.transaction),
+            if self.transaction == 0 { Value::Null } else { Value::Int64(self.transaction) },
             Value::Int64(self.lsn.0 as i64),
             Value::Null,
             Value::Null,
@@ -96,18 +96,19 @@ pub struct MessageEvents {
     topic: String,
     key: Arc<Schema>,
     value: Arc<Schema>,
+    binary: BinaryMode,
 }
 
 impl MessageEvents {
     /// Creates the builder for a connector.
-    pub fn new(naming: &Naming) -> MessageEvents {
+    pub fn new(naming: &Naming, binary: BinaryMode) -> MessageEvents {
         let named = |fields, name: &str| {
             let schema = Schema::structure(fields);
             let schema = schema.named(&format!("io.debezium.connector.postgresql.{name}"));
             Schema { version: Some(1), ..schema }
         };
         let prefix = || optional("prefix", SchemaType::String);
-        let content = optional("content", SchemaType::Bytes);
+        let content = optional("content", binary.kind());
         let fields = vec![
             required("op", SchemaType::String),
             optional("ts_ms", SchemaType::Int64),
@@ -119,6 +120,7 @@ impl MessageEvents {
             topic: naming.topic(&["message"]),
             key: Arc::new(named(vec![prefix()], "MessageKey")),
             value: Arc::new(named(fields, "MessageValue")),
+            binary,
         }
     }
 
@@ -126,7 +128,7 @@ impl MessageEvents {
     pub fn event(
         &self,
         prefix: &str,
-        content: Bytes,
+        content: &[u8],
         source: &Source,
         now_ms: i64,
     ) -> ConnectRecord {
@@ -144,7 +146,7 @@ impl MessageEvents {
             Value::Int64(now_ms),
             source.value(schema(2), "", ""),
             Value::Null,
-            part(schema(4), vec![prefix.clone(), Value::Bytes(content)]),
+            part(schema(4), vec![prefix.clone(), self.binary.value(content)]),
         ];
         let mut record = ConnectRecord::new(&self.topic, with_schema(&self.value, values));
         record.key = with_schema(&self.key, vec![prefix]);

@@ -75,7 +75,7 @@ impl Reader {
         out: Batches,
     ) -> Reader {
         Reader {
-            messages: MessageEvents::new(&config.cdc.naming),
+            messages: MessageEvents::new(&config.cdc.naming, config.modes.binary),
             config,
             out,
             committed,

@@ -201,7 +201,7 @@ impl NewState {
             let schema = Some(Arc::clone(&row.schema));
             return SchemaAndValue { schema, value: Value::Struct(row.clone()) };
         }
-        let mut schema = (*row.schema).clone();
+        let mut schema = Schema { optional: false, ..(*row.schema).clone() };
         // As in Debezium, adding fields other than `__deleted` does not replace nulls.
         let replace_null = self.replace_null && self.deletion == Deletion::Row;
         let mut values: Vec<Value> = row
