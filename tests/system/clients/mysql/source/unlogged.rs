@@ -184,6 +184,8 @@ async fn topics_follow_their_tables(database: Database) {
     let status = pipeline.worker.send("GET", "/connectors/srv/status", None).1;
     assert!(status.contains("inventory.backup looks like a copy of inventory.t,"), "{status}");
     pipeline.assert_remaining_rows_get_no_deletes().await;
+    // The later settings exclude no columns.
+    pipeline.database.sql("DROP TABLE backup, rebuilt");
     pipeline.assert_new_key_type_keeps_the_copy_filled().await;
     if !pipeline.database.is_mariadb {
         pipeline.assert_snapshot_waits_for_slow_commit().await;
