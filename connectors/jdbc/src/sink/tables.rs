@@ -67,7 +67,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist.
+    /// a delete from a table that does not exist, or that lacks one of the key's columns.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -93,6 +93,21 @@ impl TableCache {
         });
         if !config.auto_evolve && !existing.is_empty() {
             omit_undeclared(table, &existing, &mut columns);
+        }
+        // After the rename of a key column, a source deletes each row under both names.
+        if change.operation == Operation::Delete
+            && !existing.is_empty()
+            && let Some(missing) =
+                columns.iter().find(|one| one.is_key && find(&existing, &one.name).is_none())
+        {
+            let message = format!(
+                "deletes by the key column {} are ignored, because {} has no such column",
+                missing.name,
+                table.full_name()
+            );
+            ottla_connect_warnings::skipped(&message, &message);
+            self.existing.insert(table.clone(), existing);
+            return Ok(None);
         }
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();

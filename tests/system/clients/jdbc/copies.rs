@@ -90,6 +90,11 @@ impl TestDatabase<'_> {
         platform.write("renamed", [keyed(TEXT, "b", None)]);
         self.expect(platform, "renamed", rows, "A1, B3, c4");
         until(offsets, |offsets| offsets.contains(r#""kafka_offset":5"#));
+
+        // A truncation also deletes the keys from before the key column was renamed.
+        let former = with_schema("Key", &format!(r#"{{"field":"id",{TEXT}}}"#), r#"{"id":"c"}"#);
+        platform.write("renamed", [(former, String::new()), keyed(TEXT, "c", None)]);
+        self.expect(platform, "renamed", rows, "A1, B3");
     }
 
     /// The first record of `b` collides, and the second lacks its large value.
