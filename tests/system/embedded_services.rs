@@ -278,11 +278,12 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
     )
     .expect("the call succeeds");
     let tools = Tools::at(&setup, setup.address().port(), "");
-    until_true("a result", || end(&tools, "DOUBLED") == 1);
+    // Each result is followed by the marker of its transaction.
+    until_true("a result", || end(&tools, "DOUBLED") == 2);
     node.stop();
     let node = setup.start();
     produce(&setup, "orders", "key\t{\"a\":2}\n");
-    until_true("a result without a request to SQL", || end(&tools, "DOUBLED") == 2);
+    until_true("a result without a request to SQL", || end(&tools, "DOUBLED") == 4);
     node.stop();
 
     setup.unset("ottla.sql.listener");

@@ -129,6 +129,8 @@ fn serve(
         format!("ksql.streams.state.dir={}", testbed.state(id).display()),
         "ksql.streams.auto.offset.reset=earliest".to_owned(),
         "ksql.streams.commit.interval.ms=500".to_owned(),
+        // Match the handwritten topology's guarantee.
+        "ksql.streams.processing.guarantee=at_least_once".to_owned(),
         // Match the handwritten topology's cache. The server's default is 5% smaller, and the
         // windowed count combines updates only while all of its keys fit.
         "ksql.streams.cache.max.bytes.buffering=10485760".to_owned(),

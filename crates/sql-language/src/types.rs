@@ -2,8 +2,11 @@
 
 use std::fmt;
 
-/// Type of a column or an expression.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+use serde::{Deserialize, Serialize};
+
+/// Type of a column or an expression. Stored plans contain its serialized form.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
 pub enum SqlType {
     /// True or false.
     Boolean,
@@ -26,6 +29,7 @@ pub enum SqlType {
     /// Milliseconds since the Unix epoch.
     Timestamp,
     /// A length of time. No format has this type, so it exists only inside a query.
+    #[serde(skip_deserializing)]
     Interval,
     /// An array, with its element type.
     Array(Box<SqlType>),

@@ -61,10 +61,9 @@ impl fmt::Debug for SqlConfig {
 /// The default listener, which accepts only local connections.
 pub const DEFAULT_LISTENER: &str = "localhost:8088";
 
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 4] = [
     ("ksql.service.id", "default_"),
     ("cache.max.bytes.buffering", "10000000"),
-    ("commit.interval.ms", "2000"),
     ("num.stream.threads", "1"),
     ("ksql.query.pull.stream.enabled", "true"),
 ];

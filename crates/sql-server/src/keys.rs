@@ -8,7 +8,9 @@ use ottla_settings::{Key, Rule, Value};
 use ottla_sql::executor::{MEMORY_LIMIT, WATERMARK_DELAY, WATERMARK_IDLE};
 use ottla_sql::expression::Settings;
 use ottla_sql::formats::AVRO_LEGACY_BYTES;
-use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
+use ottla_sql::plan::{
+    REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST, VALIDATE_UNUSED_COLUMNS,
+};
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
@@ -336,7 +338,12 @@ pub static QUERY_KEYS: &[Key] = &[
     Key::new(
         REPARTITION_SOURCES,
         Boolean,
-        "Aggregations and joins repartition their sources even if they use the existing key, as is necessary after a source topic has gained partitions.",
+        "Aggregations and joins repartition their sources even if they use the existing key, as is necessary after a source topic has gained partitions. Unset: only a join whose sources' partition counts or sampled keys do not fit.",
+    ),
+    Key::new(
+        VALIDATE_UNUSED_COLUMNS,
+        Boolean,
+        "A ksqlDB query skips a record with an invalid value in any declared column, as in ksqlDB, even if it does not use that column.",
     )
     .or("false"),
     Key::new(

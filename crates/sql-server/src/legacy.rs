@@ -80,6 +80,11 @@ impl QueryTraces {
         self.0.contains(application) || after.next().is_some_and(|name| name.starts_with(&stores))
     }
 
+    /// Returns true if any query has run whose application ID starts with `prefix`.
+    pub fn has_any(&self, prefix: &str) -> bool {
+        self.0.range(prefix.to_owned()..).next().is_some_and(|name| name.starts_with(prefix))
+    }
+
     /// Returns the numbers of the queries that have run with this application ID prefix.
     fn numbers(&self, start: &str) -> BTreeSet<usize> {
         let names = self.0.range(start.to_owned()..).map_while(|name| name.strip_prefix(start));

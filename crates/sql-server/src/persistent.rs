@@ -19,10 +19,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ottla_client::admin::TopicRef;
 use ottla_client::{Admin, ConsumerConfig, Producer};
-use ottla_sql::engine::{Leftovers, PersistentQuery};
+use ottla_sql::engine::{Leftovers, PersistentQuery, VIEW_QUERY_PREFIX};
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 use ottla_streams::{
-    Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, State, StreamsConfig,
+    Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, NO_TRANSACTIONS, State, StreamsConfig,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -32,6 +32,7 @@ use crate::legacy::QueryTraces;
 use crate::views::ViewState;
 pub(crate) use leftovers::{find_leftovers, topic_id};
 pub(crate) use partitioning::PartitioningCheck;
+pub(crate) use placement::read_tails;
 pub(crate) use tasks::StatefulTask;
 
 /// Number of recent errors kept per query.
@@ -56,6 +57,11 @@ const JOIN_WAIT_CAUSE: &str = "A stream-table join is waiting for the table's ea
     may be down or have a different time.";
 /// Starts the part of an error that says how to repair a query or a Streams application.
 pub(crate) const REPAIR: &str = " To repair it, ";
+
+/// How to run a ksqlDB query on a cluster that does not allow its transactions.
+pub(crate) const WITHOUT_TRANSACTIONS: &str = "Allow the server's Kafka user to write with the \
+    transactional IDs that start with _confluent-ksql-, or set processing.guarantee=at_least_once, \
+    with which a crash can repeat results.";
 
 /// The queries that have not been terminated, by query ID.
 pub(crate) type Queries = Mutex<BTreeMap<String, Arc<QueryHandle>>>;
@@ -315,13 +321,22 @@ impl QueryHandle {
             let is_waiting = streams.batch_input_blocked_for()? >= JOIN_WAIT_THRESHOLD;
             return (is_waiting && !self.is_paused()).then(|| JOIN_WAIT_CAUSE.to_owned());
         };
-        Some(
-            causes(&blocker)
-                .into_iter()
-                .map(Error::message)
-                .collect::<Vec<_>>()
-                .join("\nCaused by: "),
-        )
+        let causes: Vec<_> = causes(&blocker).into_iter().map(Error::message).collect();
+        Some(self.describe(&causes))
+    }
+
+    /// Joins the messages of an error and its causes, and adds the remedy if one is known.
+    fn describe(&self, causes: &[&str]) -> String {
+        let message = causes.join("\nCaused by: ");
+        // A view cannot run without transactions.
+        if causes.contains(&NO_TRANSACTIONS) && !self.query.id.starts_with(VIEW_QUERY_PREFIX) {
+            return message.replacen(
+                NO_TRANSACTIONS,
+                &format!("{NO_TRANSACTIONS}. {WITHOUT_TRANSACTIONS}"),
+                1,
+            );
+        }
+        message
     }
 
     /// Returns true if the query's topology could not be built.
@@ -391,12 +406,13 @@ impl QueryHandle {
             if let Some((mismatch, _)) = mismatch {
                 causes = vec![mismatch];
             }
+            let message = self.describe(&causes);
             tracing::error!(
-                query = %self.query.id, error = causes.join(": "),
+                query = %self.query.id, error = message.replace("\nCaused by", ""),
                 restart_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                 "query failed"
             );
-            self.record_error(causes.join("\nCaused by: "), mismatch.is_some());
+            self.record_error(message, mismatch.is_some());
             // A change to the desired state also ends the wait.
             let _ = tokio::time::timeout(delay, desired_states.changed()).await;
             if !is_outage {

@@ -6,6 +6,7 @@
 mod access;
 mod assert;
 pub(crate) mod audit;
+mod choices;
 mod connectors;
 mod describe;
 mod distribute;
@@ -93,7 +94,7 @@ async fn run_unfiltered(
         return Err(ApiError::new(BAD_REQUEST, "The request has no statement"));
     }
     if insert::has_only_inserts(&parsed) {
-        return insert::run(server, parsed, session).await.map(Vec::from_iter);
+        return insert::run(server, parsed, session).await.map(|()| Vec::new());
     }
     // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
@@ -259,7 +260,8 @@ async fn execute(
                 None
             }
             Statement::InsertValues { .. } => {
-                insert::run(server, vec![command.clone()], session.clone()).await?
+                insert::run(server, vec![command.clone()], session.clone()).await?;
+                None
             }
             Statement::Assert(assertion) => Some(assert::run(server, assertion, session).await?),
             Statement::Terminate(Some(id))

@@ -5,6 +5,8 @@ mod views;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::formats::Format;
 use crate::parser::CustomTypes;
 use crate::parser::syntax::SourceKind;
@@ -12,7 +14,8 @@ use crate::types::{Column, ColumnRole, SqlType};
 pub use views::{MaterializedView, PlainView, ViewKey};
 
 /// Window type of a source with windowed keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", content = "size", rename_all = "UPPERCASE")]
 pub enum KeyWindow {
     /// Session windows. The serialized key includes the window's start and end.
     Session,

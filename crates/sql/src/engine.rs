@@ -3,6 +3,7 @@
 //! The engine updates the catalog and returns the work that the caller must do, such as running a
 //! query or producing a record.
 
+mod choices;
 mod context;
 mod create;
 mod dialect;
@@ -44,6 +45,7 @@ use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::{CompressedSize, LimitsLookup};
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
+pub use crate::plan::QueryChoices;
 use crate::plan::{JoinInputs, QueryShape};
 use crate::processing_errors::{ErrorReporter, HANDLER};
 pub use crate::row::{ResultRow, RowOutput};
@@ -201,6 +203,8 @@ pub struct Engine {
     command_offset: Option<usize>,
     /// State layout of each ksqlDB query that was built, by query ID.
     layouts: BTreeMap<String, QueryLayout>,
+    /// The choices of each ksqlDB query, including those that cannot be built, by query ID.
+    choices: BTreeMap<String, QueryChoices>,
     /// Whether plans are not stored, so that only the topics show how a query has run before.
     is_headless: bool,
     /// The context for the next statement.
@@ -245,6 +249,7 @@ impl Engine {
             next_query_number: 0,
             command_offset: None,
             layouts: BTreeMap::new(),
+            choices: BTreeMap::new(),
             is_headless: false,
             context: PlanningContext::default(),
         };

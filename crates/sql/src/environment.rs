@@ -40,6 +40,8 @@ pub(crate) struct QueryEnvironment {
     pub fails_on_invalid_time: bool,
     /// Whether a record that cannot be deserialized fails the query.
     pub fails_on_unreadable: bool,
+    /// Whether a record is read although a column that the query does not use is invalid.
+    pub skips_unused_columns: bool,
     /// Limits of the topics that the query writes to.
     pub limits: Option<QueryLimits>,
     /// Query ID and the callback for processing errors.

@@ -1,5 +1,7 @@
 //! Tests for replaying stored plans and replacing stateful queries.
 
+#[path = "plans/choices.rs"]
+mod choices;
 #[path = "../../streams/tests/cases/partitioned.rs"]
 mod partitioned;
 #[path = "plans/partitions.rs"]

@@ -12,6 +12,8 @@ mod one_time;
 mod rejected;
 #[path = "queries/standard.rs"]
 mod standard;
+#[path = "queries/unused_columns.rs"]
+mod unused_columns;
 
 use std::sync::{Arc, Mutex};
 
@@ -320,6 +322,7 @@ fn inserted_values_are_widened_and_never_truncated() {
 fn topics_are_joined_partition_by_partition() {
     let mut engine = engine();
     run(&mut engine, "SET 'ottla.sql.standard'='false';");
+    engine.settings.insert(ottla_sql::plan::REPARTITION_SOURCES.to_owned(), "false".to_owned());
     engine.topics.insert("users".to_owned(), TopicSize { partitions: 2, replicas: 1 });
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";
@@ -720,12 +723,13 @@ fn repartitioned_rows_stay_readable_after_columns_are_added() {
 }
 
 #[test]
-fn unused_columns_are_validated_but_not_stored() {
+fn unused_columns_are_validated_on_request_but_not_stored() {
     let (mut engine, reported) = reporting_engine();
     engine.topics.insert("cities".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let query = run(
         &mut engine,
-        "CREATE TABLE cities (id INT PRIMARY KEY, name STRING, notes STRING, size INT)
+        "SET 'ottla.sql.validate.unused.columns'='true';
+         CREATE TABLE cities (id INT PRIMARY KEY, name STRING, notes STRING, size INT)
              WITH (KAFKA_TOPIC='cities', VALUE_FORMAT='DELIMITED');
          CREATE STREAM s AS SELECT user_id, name FROM clicks JOIN cities ON user_id = id;",
     )

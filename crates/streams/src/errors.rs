@@ -6,6 +6,10 @@ use ottla_client::{Error as ClientError, ErrorCode, ErrorKind as ClientErrorKind
 use ottla_streams_core::assignor::JVM_MEMBERS;
 use ottla_streams_core::{Error, ErrorKind};
 
+/// The message of the error for a transactional producer that cannot start.
+pub const NO_TRANSACTIONS: &str =
+    "Cannot initialize the transactions that processing.guarantee=exactly_once_v2 needs";
+
 /// Creates the equivalent of a `StreamsException`.
 pub(crate) fn streams_error(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Streams, message)

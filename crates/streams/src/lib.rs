@@ -69,6 +69,8 @@ mod warnings;
 
 #[doc(hidden)]
 pub use completeness::Completeness;
+#[doc(hidden)]
+pub use errors::NO_TRANSACTIONS;
 pub use gaps::InputGap;
 pub use listeners::{StandbyUpdateListener, StateRestoreListener, SuspendReason};
 pub use metadata::{KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};

@@ -156,6 +156,7 @@ impl Settings {
                     .number_or_default("probing.rebalance.interval.ms")?,
                 rack_aware_assignment_tags: list(config, "rack.aware.assignment.tags"),
                 is_sticky: config.is_sticky(),
+                is_single_thread: is_true(config, "ottla.assignment.single.thread"),
                 racks: RackAwareness {
                     strategy: match config.get("rack.aware.assignment.strategy").map(str::trim) {
                         Some("min_traffic") => RackAwareStrategy::MinTraffic,

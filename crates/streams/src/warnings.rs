@@ -12,11 +12,12 @@ use crate::settings::EMIT_INTERVAL;
 
 /// Settings that the brokers control in a streams group, each with the equivalent group setting, if
 /// any.
-const BROKER_CONTROLLED_SETTINGS: [(&str, Option<&str>); 11] = [
+const BROKER_CONTROLLED_SETTINGS: [(&str, Option<&str>); 12] = [
     ("acceptable.recovery.lag", None),
     ("heartbeat.interval.ms", Some("streams.heartbeat.interval.ms")),
     ("max.warmup.replicas", None),
     ("num.standby.replicas", Some("streams.num.standby.replicas")),
+    ("ottla.assignment.single.thread", None),
     ("probing.rebalance.interval.ms", None),
     ("rack.aware.assignment.non_overlap_cost", None),
     ("rack.aware.assignment.strategy", None),

@@ -10,11 +10,11 @@ use super::server::SQL_PORT;
 
 const STATEMENTS: &str = "\
     CREATE STREAM s (k STRING KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);
+    CREATE TABLE exact AS SELECT k, MAX(v) AS v FROM s GROUP BY k;
+    SET 'processing.guarantee'='at_least_once';
     CREATE TABLE ksqldb AS SELECT k, MAX(v) AS v FROM s GROUP BY k;
     CREATE TABLE standard AS SELECT k, MAX(v) AS v FROM s GROUP BY 1;
-    CREATE STREAM copied AS SELECT * FROM s;
-    SET 'processing.guarantee'='exactly_once_v2';
-    CREATE TABLE exact AS SELECT k, MAX(v) AS v FROM s GROUP BY k;";
+    CREATE STREAM copied AS SELECT * FROM s;";
 const RESULTS: [&str; 4] = ["KSQLDB", "STANDARD", "COPIED", "EXACT"];
 
 /// Waits until all queries are running, and returns the results of those that have warned.

@@ -1,4 +1,4 @@
-//! The errors and warnings of `INSERT … VALUES`.
+//! The errors of `INSERT … VALUES`.
 
 use serde_json::json;
 
@@ -18,16 +18,24 @@ async fn error_says_which_rows_were_written() {
 }
 
 #[tokio::test]
-async fn cast_that_changes_a_value_causes_a_warning() {
+async fn value_that_cannot_be_computed_or_does_not_fit_is_an_error() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
     let insert = |value: &str| format!("INSERT INTO s (k, v) VALUES ('a', 1), ('b', {value});");
-    for (value, written) in [("'abc'::INT", "null"), ("3000000000::INT", "-1294967296")] {
-        let response = sql.execute(&insert(value)).await.expect("the rows are written");
-        let message = response["message"].as_str().expect("a warning");
-        assert!(message.starts_with(&format!("The value {written} was inserted")), "{message}");
+    for (value, cause) in [
+        ("'12x'::INT", "12x"),
+        ("3000000000::INT", "3000000000"),
+        ("UNIX_TIMESTAMP('2026-02-30'::TIMESTAMP)", "2026-02-30"),
+        ("UNIX_DATE(PARSE_DATE('soon', 'yyyy-MM-dd'))", "soon"),
+        ("ARRAY[1 / 0][1]", "zero"),
+    ] {
+        let error = sql.execute(&insert(value)).await.expect_err(value);
+        let (message, _statement) = error.split_once("statementText").expect("a statement's error");
+        assert!(message.contains(cause), "{error}");
     }
-    for value in ["'12'::INT", "CAST(NULL AS INT)", "CAST(2.5 AS INT)"] {
+    for value in ["'12'::INT", "IFNULL(CAST(NULL AS INT), 3)", "CAST(2.5 AS INT)"] {
         assert_eq!(sql.execute(&insert(value)).await, Ok(json!(null)), "{value}");
     }
+    let rows = sql.rows("SELECT v FROM s;").await.expect("the query succeeds");
+    assert_eq!(json!(rows), json!([[1], [12], [1], [3], [1], [2]]));
 }

@@ -13,6 +13,7 @@ mod memory;
 mod notices;
 mod one_time;
 mod output;
+mod partitioners;
 mod pull;
 mod push;
 mod restarts;

@@ -113,6 +113,11 @@ impl SqlNode {
 
     /// Like `start_with`, for a node that has further broker settings.
     pub async fn start_on(setup: Setup, setting: &str) -> SqlNode {
+        SqlNode::start_with_delay(setup, setting, 0).await
+    }
+
+    /// Like `start_on`, for a node whose new groups wait for further members.
+    pub async fn start_with_delay(setup: Setup, setting: &str, delay_ms: u32) -> SqlNode {
         let host = *setup.address().ip();
         let file = setup.directory().join("sql.properties");
         let registry = SocketAddrV4::new(host, REGISTRY_PORT);
@@ -122,7 +127,7 @@ impl SqlNode {
         )
         .expect("the directory is writable");
         let setup = setup
-            .set("group.initial.rebalance.delay.ms", 0)
+            .set("group.initial.rebalance.delay.ms", delay_ms)
             .set("log.retention.ms", -1)
             .set("ottla.registry.listener", registry)
             .set("ottla.sql.listener", SocketAddrV4::new(host, SQL_PORT))
@@ -281,8 +286,9 @@ impl SqlNode {
             let has_reached = |ends: &BTreeMap<TopicPartition, i64>| {
                 ends.iter().all(|(partition, end)| committed.get(partition).unwrap_or(&0) == end)
             };
-            let is_idle =
-                has_reached(&source_ends) && has_reached(&self.end_offsets(is_repartition).await?);
+            let is_idle = has_reached(&source_ends)
+                && has_reached(&self.end_offsets(is_repartition).await?)
+                && !self.has_unfinished_transaction(&prefix).await?;
             Ok(is_idle.then_some(()))
         };
         let Err(error) = until(&format!("{query_id} is idle"), is_idle).await else {
@@ -290,6 +296,14 @@ impl SqlNode {
         };
         let explained = self.execute(&format!("EXPLAIN {query_id};")).await?;
         Err(format!("{error}; its errors: {}", explained["queryDescription"]["queryErrors"]))
+    }
+
+    /// A transaction's offsets can become visible before its records.
+    async fn has_unfinished_transaction(&self, prefix: &str) -> Outcome<bool> {
+        let listed = self.admin.list_transactions(&Default::default()).await.map_err(text)?;
+        Ok(listed.iter().flat_map(|(_, listings)| listings).any(|one| {
+            one.transactional_id.starts_with(prefix) && one.state.starts_with("Prepare")
+        }))
     }
 
     async fn end_offsets(
@@ -311,25 +325,26 @@ impl SqlNode {
             .collect()
     }
 
-    /// Returns all records in a topic, which must not have been compacted or written
-    /// transactionally.
+    /// Returns all committed records in a topic.
     pub async fn consume(&self, topic: &str) -> Outcome<Vec<ConsumerRecord>> {
         let ends = self.end_offsets(|name| name == topic).await?;
         let mut consumer = Consumer::new(ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
+            isolation: IsolationLevel::ReadCommitted,
             create_topics: false,
             ..ConsumerConfig::new(&self.node.address.to_string(), None)
         })
         .map_err(text)?;
         consumer.assign(&ends.keys().cloned().collect::<Vec<_>>()).await.map_err(text)?;
-        let count: i64 = ends.values().sum();
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut records = Vec::new();
-        while (records.len() as i64) < count {
-            let polled = consumer.poll(WAIT_TIMEOUT).await.map_err(text)?;
-            if polled.is_empty() {
-                return Err(format!("{topic} returns {} of {count} records", records.len()));
+        for (partition, end) in &ends {
+            while consumer.position(partition).await.map_err(text)? < *end {
+                if Instant::now() >= deadline {
+                    return Err(format!("{partition} does not reach offset {end}"));
+                }
+                records.extend(consumer.poll(POLL_INTERVAL).await.map_err(text)?);
             }
-            records.extend(polled);
         }
         Ok(records)
     }

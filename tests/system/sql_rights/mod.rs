@@ -62,6 +62,46 @@ fn standalone_server_needs_to_describe_the_acls_and_applies_its_own_super_users(
 }
 
 #[test]
+fn denied_transactions_name_the_setting_that_avoids_them() {
+    let setup = with_logins(Setup::new());
+    let _node = setup.start();
+    let admin = crate::console::browser::tools_for(&setup, "admin");
+    let grant = "--add --allow-principal User:bob --operation All --topic * --group *";
+    admin.run("acls", &grant.split(' ').collect::<Vec<_>>()).expect("the ACL is created");
+    let start = |settings: &str| {
+        let address = std::net::SocketAddrV4::new(*setup.address().ip(), 8088);
+        let settings = format!(
+            "bootstrap.servers={}\nksql.streams.state.dir=state\nottla.sql.run.as=server\n{}{settings}",
+            setup.address(),
+            kafka_login("bob")
+        );
+        let mut server = Service::sql(&setup.directory().join("sql"), address, &settings);
+        server.start();
+        server
+    };
+    let remedy = "processing.guarantee=at_least_once";
+    let copy = |name: &str| format!("CREATE STREAM {name} AS SELECT * FROM s;");
+
+    let mut server = start("");
+    let source =
+        "CREATE STREAM s (v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);";
+    server.run(source).expect("a declaration needs no transactions");
+    let error = server.run(&copy("denied")).expect_err("the transactions are denied");
+    assert!(error.contains(remedy), "{error}");
+    assert!(!server.run("SHOW TOPICS;").expect("the topics").contains("DENIED"));
+    let setting = "SET 'processing.guarantee'='at_least_once';";
+    server.run(&format!("{setting} {} INSERT INTO s VALUES (7);", copy("copied"))).expect("valid");
+    until_true("the row is copied", || server.run("SELECT v FROM copied;") == Ok("V\n7\n".into()));
+    server.process.stop();
+
+    let server = start("ksql.access.validator.enable=off\n");
+    server.run(&copy("unchecked")).expect("the statement is not checked");
+    until_true("the query reports the denial", || {
+        server.run("SHOW QUERIES;").is_ok_and(|queries| queries.contains(remedy))
+    });
+}
+
+#[test]
 fn server_does_not_lend_its_credentials_to_remote_callers() {
     let setup = Setup::new();
     let file = setup.directory().join("sql.properties");

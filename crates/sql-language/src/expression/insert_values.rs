@@ -1,13 +1,15 @@
 //! Coercion of `INSERT` values. Values are widened to the column type and rejected if they would be
-//! truncated.
+//! truncated, or if any part of their expression fails.
 
+use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
-use super::Compiler;
 use super::cast::convert;
+use super::{Compiler, Scope};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::Expr;
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
@@ -37,7 +39,26 @@ impl Compiler<'_> {
     }
 
     fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
-        self.compile(item)?.evaluate(&[]).map_err(Error::new)
+        if item.any(&|part| matches!(part, Expr::Cast(..))) {
+            // Under ksqlDB's rules, a cast to an integer wraps around instead of failing.
+            let mut standard = Compiler::new(&[], self.functions, self.settings);
+            standard.rules = Rules::Standard;
+            standard.evaluate_strictly(item)?;
+        }
+        self.evaluate_strictly(item)
+    }
+
+    /// Evaluates a constant, and fails where a query would continue with NULL.
+    fn evaluate_strictly(&mut self, item: &Expr) -> Result<Datum> {
+        let compiled = self.compile(item)?;
+        let failure = OnceCell::new();
+        let on_error = |message: &str| {
+            failure.get_or_init(|| message.to_owned());
+        };
+        let held_bytes = Cell::new(0);
+        let scope = Scope { on_error: Some(&on_error), ..Scope::new([][..].into(), &held_bytes) };
+        let value = (compiled.eval)(scope);
+        failure.get().cloned().map_or(value, Err).map_err(Error::new)
     }
 
     /// Evaluates an item as type `kind`, or returns `None` if it does not fit. Nested elements are

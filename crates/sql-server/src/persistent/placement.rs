@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
-use ottla_client::{Admin, ConsumerConfig, Error};
+use ottla_client::{Admin, ConsumerConfig, ConsumerRecord, Error};
 use ottla_sql::plan::{JoinInputs, REPARTITION_SOURCES};
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 
@@ -58,7 +58,8 @@ struct Misplaced {
 
 impl PlacementCheck {
     pub fn new(joins: &[JoinInputs]) -> Self {
-        Self { joins: joins.to_vec(), warning: OnceLock::new() }
+        let joins = joins.iter().filter(|join| !join.topics.is_empty());
+        Self { joins: joins.cloned().collect(), warning: OnceLock::new() }
     }
 
     /// Describes the misplaced key that was found, if any.
@@ -107,25 +108,40 @@ impl PlacementCheck {
     ) -> Result<(), Error> {
         let topics: Vec<&str> =
             self.joins.iter().flat_map(|join| &join.topics).map(String::as_str).collect();
-        let ends = end_offsets(admin, &topics).await?;
-        let mut counts = BTreeMap::new();
-        for partition in ends.keys() {
-            counts.insert(&*partition.topic, partition.partition + 1);
-        }
-        let tails = ends.iter().filter(|(key, _)| counts[&*key.topic] > 1).map(|(key, end)| {
-            let position = positions.get(key).copied().unwrap_or(0);
-            (key.clone(), position.max(end - TAIL_OFFSETS)..*end)
-        });
-        ranges::read(config, tails.collect(), |record| {
-            if let Some(key) = &record.key {
-                let sample = samples.entry(record.topic.to_string()).or_default();
-                sample.add(key, record.partition, record.offset, counts[&*record.topic]);
-            }
+        read_tails(admin, config, &topics, positions, |record, key, partition_count| {
+            let sample = samples.entry(record.topic.to_string()).or_default();
+            sample.add(key, record.partition, record.offset, partition_count);
         })
-        .await?;
-        *positions = ends;
-        Ok(())
+        .await
     }
+}
+
+/// Passes the latest keyed records after `positions` to `visit`, with their keys and their topics'
+/// partition counts, and advances the positions. Skips the topics that have a single partition.
+pub(crate) async fn read_tails(
+    admin: &Admin,
+    config: &ConsumerConfig,
+    topics: &[&str],
+    positions: &mut Offsets,
+    mut visit: impl FnMut(&ConsumerRecord, &Bytes, i32),
+) -> Result<(), Error> {
+    let ends = end_offsets(admin, topics).await?;
+    let mut counts = BTreeMap::new();
+    for partition in ends.keys() {
+        counts.insert(&*partition.topic, partition.partition + 1);
+    }
+    let tails = ends.iter().filter(|(key, _)| counts[&*key.topic] > 1).map(|(key, end)| {
+        let position = positions.get(key).copied().unwrap_or(0);
+        (key.clone(), position.max(end - TAIL_OFFSETS)..*end)
+    });
+    ranges::read(config, tails.collect(), |record| {
+        if let Some(key) = &record.key {
+            visit(&record, key, counts[&*record.topic]);
+        }
+    })
+    .await?;
+    *positions = ends;
+    Ok(())
 }
 
 impl Sample {
@@ -199,7 +215,7 @@ mod tests {
         ] {
             let samples = BTreeMap::from([("a".to_owned(), left), ("b".to_owned(), right)]);
             let topics = samples.keys().cloned().collect();
-            let join = JoinInputs { topics, has_repartitioned_input };
+            let join = JoinInputs { topics, has_repartitioned_input, ..JoinInputs::default() };
             assert_eq!(judge(&join, &samples).is_some(), is_reported);
         }
     }

@@ -93,7 +93,7 @@ fn check_response((status, body): (u16, Json), action: &str) -> Result<Json, Api
     Err(ApiError::new(BAD_REQUEST, format!("Failed to {action}: {message}")))
 }
 
-pub(super) fn warning(message: String) -> Json {
+fn warning(message: String) -> Json {
     object([("@type", text("warning_entity")), ("message", text(message))])
 }
 

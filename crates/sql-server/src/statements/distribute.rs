@@ -19,7 +19,8 @@ use ottla_sql::schemas::DryRunSchemas;
 use tokio::task::JoinError;
 
 use super::audit::Change;
-use super::{Session, topics};
+use super::headless::EarlierRun;
+use super::{Session, choices, topics};
 use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
 use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
@@ -59,11 +60,13 @@ fn command_id(command: &Parsed) -> String {
 }
 
 /// Plans a statement and returns its command. Also creates its topic and registers its schemas.
+/// `earlier` is present for a statement of a queries file, which is planned at every startup.
 pub(super) async fn build_command(
     server: &Server,
     command: &Parsed,
     session: &Session,
     dry_run_engine: &Engine,
+    earlier: Option<EarlierRun>,
 ) -> Result<Command, ApiError> {
     // Read the offset before the catalog, so that a command applied in between makes the plan void
     // instead of wrong.
@@ -82,25 +85,32 @@ pub(super) async fn build_command(
     let mut topics = BTreeMap::new();
     if let Parsed::Statement(parsed) = command {
         let statement = parsed.clone();
-        let stores_plans = server.log.is_some();
         let select_rules = move || {
-            if stores_plans {
-                engine.select_window_partitioning(&statement)?;
-            } else {
-                // Statements from a queries file are planned at every startup.
-                engine.select_version_by_topics(&statement);
+            match earlier {
+                None => engine.select_window_partitioning(&statement)?,
+                Some(EarlierRun::Never) => engine.set_headless(None),
+                Some(EarlierRun::With(choices)) => engine.set_headless(Some(choices)),
+                Some(EarlierRun::EarlierRelease) => engine.select_version_by_topics(&statement),
             }
-            Ok::<_, String>(engine)
+            Ok::<_, String>((engine.sources_to_sample(&statement.statement), engine))
         };
         let selected = tokio::task::spawn_blocking(select_rules).await;
-        engine = selected.map_err(|error| planning_failed(&error))?.map_err(|reason| {
-            let message = format!("Could not read the versions of the key schema: {reason}");
-            ApiError::for_statement(message, &parsed.text)
-        })?;
+        let joined;
+        (joined, engine) =
+            selected.map_err(|error| planning_failed(&error))?.map_err(|reason| {
+                let message = format!("Could not read the versions of the key schema: {reason}");
+                ApiError::for_statement(message, &parsed.text)
+            })?;
+        if choices::has_misplaced_key(server, &engine, &joined).await {
+            engine.set_misplaced_key();
+        }
         let deletes_leftovers = engine.deletes_leftovers(&parsed.statement);
         let mut dry_run = engine.clone();
         dry_run.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
         plan = plan_statement(dry_run, parsed).await?;
+        if earlier.is_none() {
+            choices::check_transactions(server, &plan, parsed).await?;
+        }
         let mut owns_topic = false;
         if let (Some(source), Some(properties)) =
             (&plan.source, topics::properties(&parsed.statement))
@@ -180,7 +190,7 @@ pub(super) async fn run(
     };
     // The rows that a view's query leaves behind are known only once it has stopped on all servers.
     // The first plan is discarded, and only shows that the replacement will be accepted.
-    build_command(server, command, session, dry_run_engine).await?;
+    build_command(server, command, session, dry_run_engine, None).await?;
     let terminate = session.parse(server, &format!("TERMINATE {};", quoted(&replaced)))?;
     let server = Arc::clone(server);
     let command = command.clone();
@@ -217,7 +227,7 @@ async fn write(
             return Err(ApiError::for_statement(reason, command.text()));
         }
         before = server.metastore();
-        written = build_command(server, command, session, dry_run_engine).await?;
+        written = build_command(server, command, session, dry_run_engine, None).await?;
         if !Arc::ptr_eq(&before, &server.metastore()) {
             // The topic to delete must come from the catalog for which the command was built.
             continue;

@@ -2,18 +2,21 @@
 //!
 //! Stored rows depend on the positions and types of their columns, so a new schema version must not
 //! change the columns of a query that has run before. The server therefore remembers the columns that
-//! it has inferred, and nothing else:
+//! it has inferred:
 //!
 //! - A stream or table keeps its columns in their order, and gains new fields at the end.
 //! - A query sees the columns with which it first ran, until its text changes.
+//!
+//! It also remembers the choices of each query, which `runs` describes.
 
 mod memory;
+mod runs;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_sql::catalog::Source;
-use ottla_sql::engine::StatementPlan;
+use ottla_sql::engine::{StatementPlan, columns_from_json, columns_to_json};
 use ottla_sql::formats::{FULL_SCHEMA_NAME, Format, SCHEMA_ID};
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{CreateSource, Query, Statement};
@@ -23,7 +26,9 @@ use super::{Session, distribute, dry_run, is_session_statement};
 use crate::commands::Command;
 use crate::error::{ApiError, SERVER_ERROR, StartError};
 use crate::server::Server;
-use memory::ColumnMemory;
+use memory::Memory;
+pub(super) use runs::EarlierRun;
+use runs::EarlierRuns;
 
 /// A stream or table whose key or value columns come from the latest schema.
 struct Inferred {
@@ -35,7 +40,8 @@ struct Inferred {
 struct FileRun<'a> {
     server: &'a Arc<Server>,
     session: Session,
-    memory: ColumnMemory<'a>,
+    memory: Memory<'a>,
+    runs: EarlierRuns,
     inferred: BTreeMap<String, Inferred>,
 }
 
@@ -47,13 +53,12 @@ pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     let text = std::fs::read_to_string(path)
         .map_err(|error| StartError::new(reason(), error).hint("specify a readable file"))?;
     let to_error = |error: ApiError| StartError::new(reason(), error.message);
-    let mut run = FileRun {
-        server,
-        session: Session::for_server(),
-        memory: ColumnMemory::new(server),
-        inferred: BTreeMap::new(),
-    };
-    for statement in run.session.parse(server, &text).map_err(to_error)? {
+    let session = Session::for_server();
+    let statements = session.parse(server, &text).map_err(to_error)?;
+    let memory = Memory::new(server);
+    let runs = EarlierRuns::load(server, &memory, &statements).await.map_err(to_error)?;
+    let mut run = FileRun { server, session, memory, runs, inferred: BTreeMap::new() };
+    for statement in statements {
         run.execute(statement).await.map_err(to_error)?;
     }
     Ok(())
@@ -72,10 +77,14 @@ impl FileRun<'_> {
         if let Some(statement) = statement.filter(|statement| is_session_statement(statement)) {
             return self.session.apply(statement);
         }
+        let earlier =
+            self.runs.find(&self.memory, &self.server.metastore().engine, &command).await?;
         let built =
-            distribute::build_command(self.server, &command, &self.session, &engine).await?;
+            distribute::build_command(self.server, &command, &self.session, &engine, Some(earlier))
+                .await?;
         let mut plan =
             built.planned.clone().and_then(|planned| planned.plan.ok()).unwrap_or_default();
+        runs::remember(&self.memory, earlier, &plan).await?;
 
         if let Some(source) = &mut plan.source {
             // After `ALTER` or a replacement, the file decides on the columns.
@@ -88,7 +97,9 @@ impl FileRun<'_> {
         }
         for input in self.inputs(statement) {
             if !restored.contains(&input.source.name) {
-                self.memory.set(input.key(command.text()), input.columns()).await?;
+                self.memory
+                    .set(input.key(command.text()), columns_to_json(&input.columns()))
+                    .await?;
             }
         }
         apply(self.server, built, plan).await?;
@@ -112,7 +123,9 @@ impl FileRun<'_> {
     ) -> Result<Vec<String>, ApiError> {
         let mut restored = Vec::new();
         for input in self.inputs(statement) {
-            let Some(columns) = self.memory.get(&input.key(text)).await? else { continue };
+            let Some(columns) = self.memory.get(&input.key(text), columns_from_json).await? else {
+                continue;
+            };
             if columns != input.columns() {
                 tracing::info!(
                     source = input.source.name,
@@ -139,9 +152,9 @@ impl FileRun<'_> {
         }
         let mut inferred = Inferred { command: command.clone(), source: source.clone(), roles };
         let key = inferred.key("");
-        let earlier = self.memory.get(&key).await?.unwrap_or_default();
+        let earlier = self.memory.get(&key, columns_from_json).await?.unwrap_or_default();
         inferred.source = inferred.with_columns(merge(earlier, inferred.columns()));
-        self.memory.set(key, inferred.columns()).await?;
+        self.memory.set(key, columns_to_json(&inferred.columns())).await?;
         source.clone_from(&inferred.source);
         self.inferred.insert(source.name.clone(), inferred);
         Ok(())

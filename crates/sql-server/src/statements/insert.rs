@@ -8,11 +8,9 @@ use ottla_client::ProducerRecord;
 use ottla_client::producer::Delivery;
 use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
-use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Expr, Statement};
 
-use super::connectors::warning;
 use super::{Session, is_session_statement};
 use crate::error::{ApiError, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
 use crate::rights::{Action, Rights, Scope};
@@ -101,20 +99,18 @@ pub(crate) fn authorize(
     Scope::new(&rights, &metastore.engine).check(Action::Insert(target))
 }
 
-/// Executes a request's inserts, and returns the first warning. All records are built before the
-/// first is produced.
+/// Executes a request's inserts. All records are built before the first is produced.
 pub(super) async fn run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     mut session: Session,
-) -> Result<Option<Json>, ApiError> {
+) -> Result<(), ApiError> {
     let owned_server = Arc::clone(server);
     let make = move || {
         let metastore = owned_server.metastore();
         let mut settings = effective_settings(&metastore, &session);
         let mut records = Vec::new();
         let mut is_disabled = None;
-        let mut first_warning = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
             let Statement::InsertValues { target, columns, rows } = &parsed.statement else {
@@ -132,25 +128,20 @@ pub(super) async fn run(
                 records
                     .push((record.map_err(|error| rejection(&error.message))?, Arc::clone(&text)));
             }
-            first_warning = first_warning.or_else(|| {
-                let mut values = rows.iter().flatten();
-                values.find_map(|value| metastore.engine.insert_warning(value, &settings))
-            });
             if !session.is_enabled(&owned_server, ENABLED_SETTING) {
                 is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
             }
         }
-        is_disabled.map_or(Ok((records, first_warning)), Err)
+        is_disabled.map_or(Ok(records), Err)
     };
     // Schema lookups may block.
     let made = tokio::task::spawn_blocking(make)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
-    let (records, first_warning) = made?;
-    let (records, texts): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+    let (records, texts): (Vec<_>, Vec<_>) = made?.into_iter().unzip();
     let InsertOutcome { written, failure } = produce(server, records).await;
     let Some((index, ApiError { mut message, .. })) = failure else {
-        return Ok(first_warning.map(warning));
+        return Ok(());
     };
     if texts.len() > 1 {
         message = format!("{message}\n{}", describe_written(&written, texts.len()));

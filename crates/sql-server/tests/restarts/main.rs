@@ -5,6 +5,7 @@
 #[allow(dead_code, reason = "the cases need more of it")]
 mod cluster;
 mod headless;
+mod headless_choices;
 mod idle;
 mod push;
 mod repairs;

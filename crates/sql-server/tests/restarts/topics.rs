@@ -243,7 +243,8 @@ fn a_join_reports_a_key_in_an_unexpected_partition() {
     write(&cluster, "t", partition, 1);
     write(&cluster, "s", partition, 1);
     sql.run(
-        "CREATE STREAM agreed AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;
+        "SET 'ksql.repartition.sources'='false';
+         CREATE STREAM agreed AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;
          CREATE STREAM rekeyed AS SELECT s.v, t.v FROM s JOIN t ON s.v = t.k;",
     );
     wait_until(|| sql.queries()[1].1.is_some(), "the misplaced key is not reported");

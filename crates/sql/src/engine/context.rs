@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Engine;
+use super::{Engine, QueryChoices};
 use crate::rules::Rules;
 use crate::version::PlanVersion;
 
@@ -14,6 +14,10 @@ pub(super) struct PlanningContext {
     pub version: PlanVersion,
     /// The rules for the expressions of a ksqlDB statement.
     pub rules: Rules,
+    /// The choices with which the statement's query has run, or `None` if it is new.
+    pub choices: Option<QueryChoices>,
+    /// Whether a sample has shown that a joined source was partitioned in another way.
+    pub has_misplaced_key: bool,
     /// Present if the statement was accepted before. Checks added by later releases must not
     /// reject it.
     pub replay: Option<Replay>,

@@ -73,6 +73,7 @@ impl Engine {
             default_time,
             fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
             fails_on_unreadable: handler.is_some_and(|class| !class.contains(".LogAndContinue")),
+            skips_unused_columns: false,
             limits: self.limits.clone().map(|lookup| QueryLimits::new(lookup, producer)),
             reporting: self.reporter.clone().map(|reporter| (id.to_owned(), reporter)),
         })
@@ -91,12 +92,4 @@ pub(super) fn configure_view(config: &mut StreamsConfig, environment: &mut Query
         }
     }
     environment.resets = ResetPolicies::EARLIEST;
-}
-
-/// Gives a persistent ksqlDB query ksqlDB's isolation level, with which it was stored. The query's
-/// settings and exactly-once processing take precedence.
-pub(super) fn keep_ksqldb_isolation(config: &mut StreamsConfig) {
-    if config.get("isolation.level").is_none() {
-        config.set("isolation.level", "read_uncommitted");
-    }
 }

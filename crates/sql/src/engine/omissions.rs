@@ -39,7 +39,9 @@ impl Engine {
             return self.standard_omissions(query, QueryMode::Persistent)?.warning();
         }
         let planned = self.planner().plan_for_client(query).ok()?;
-        self.ksqldb_omissions(query, &planned.rows).warning()
+        let mut omissions = self.ksqldb_omissions(query, &planned.rows);
+        omissions.assumes_partitioner &= !self.join_inputs(id).is_empty();
+        omissions.warning()
     }
 
     fn ksqldb_omissions(&self, query: &Query, rows: &Relation) -> Omissions {

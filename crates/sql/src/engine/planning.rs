@@ -16,18 +16,10 @@ use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
 use crate::expression::is_enabled;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
-use crate::plan::{PlannedQuery, TABLE_FIRST};
+use crate::plan::{PlannedQuery, QueryChoices};
 use crate::rules::{Rules, STANDARD_SETTING};
 use crate::time::UTC;
 use crate::types::ColumnRole;
-
-/// Default `max.task.idle.ms` for a stream-table join whose table passes through a repartition
-/// topic. That topic can show no lag while another thread or server is still sending the table's
-/// records, so without a wait the stream would overtake them.
-const REPARTITIONED_TABLE_IDLE_MS: &str = "1000";
-
-/// The Streams setting that preserves timestamp order across repartition topics.
-const KEEP_ORDER: &str = "ottla.repartition.keep.order";
 
 /// Why a statement could not be planned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,10 +77,6 @@ impl Engine {
         let mut plan = StatementPlan {
             version: self.context.version,
             rules: self.context.rules,
-            uses_views: match &parsed.statement {
-                Statement::Create(create) => create.watermark.is_some(),
-                other => matches!(other, Statement::CreateView(_) | Statement::DropView { .. }),
-            },
             zone: self.zone.clone(),
             ..StatementPlan::with_settings(&self.settings)
         };
@@ -113,6 +101,7 @@ impl Engine {
                 standard.as_ref().and_then(|_| self.window_retention_ms(&parsed.statement));
             plan.query = Some(QueryPlan {
                 application_id: Some(query.config.application_id().to_owned()),
+                choices: self.choices.get(&query.id).copied().unwrap_or_default(),
                 id: query.id,
                 is_paused: false,
                 reads,
@@ -139,6 +128,8 @@ impl Engine {
         let context = PlanningContext {
             version: PlanVersion::V1,
             rules: Rules::Legacy,
+            choices: Some(QueryChoices::default()),
+            has_misplaced_key: false,
             replay: Some(Replay::default()),
         };
         let plan =
@@ -208,6 +199,8 @@ impl Engine {
         let context = PlanningContext {
             version: plan.version,
             rules: plan.rules,
+            choices: plan.query.as_ref().map(|query| query.choices),
+            has_misplaced_key: false,
             replay: Some(replay.unwrap_or_default()),
         };
         let executed = self.in_context(context, |engine| engine.execute_planned(parsed, plan));
@@ -335,19 +328,7 @@ impl Engine {
         let mut planned = self.plan_query(&id, query, &sink.name, time)?;
         convert_to_sink_types(&mut planned, &sink)?;
         let mut query = self.build_query(id, query, &planned, &sink)?;
-        if self.context.version > PlanVersion::V1
-            && planned.rows.looks_up_repartitioned_table()
-            // Every record from a priority table would restart the wait, and none would end it.
-            && !self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"))
-            && !self.application_settings().any(|(key, _)| key == "max.task.idle.ms")
-        {
-            query.config.set("max.task.idle.ms", REPARTITIONED_TABLE_IDLE_MS);
-        }
-        if planned.rows.depends_on_order()
-            && !self.application_settings().any(|(key, _)| key == KEEP_ORDER)
-        {
-            query.config.set(KEEP_ORDER, "true");
-        }
+        self.keep_order(&planned, &mut query.config);
         Ok(query)
     }
 
@@ -368,6 +349,7 @@ impl Engine {
             rules: self.context.rules,
         };
         self.running.insert(plan.id.clone(), running);
+        self.choices.insert(plan.id.clone(), plan.choices);
         self.next_query_number += 1;
         let topic = |name: &String| {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())

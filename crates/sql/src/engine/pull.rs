@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use super::explain::KSQLDB_HEADING;
 use super::select::PULL_HINT;
-use super::{Engine, Materialization, PersistentQuery, RunningQuery, StatementOutcome};
+use super::{
+    Engine, Materialization, PersistentQuery, QueryChoices, RunningQuery, StatementOutcome,
+};
 use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
@@ -143,7 +145,9 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let name = &source.name;
         let (streams, mut config) = self.new_application(&id)?;
-        super::environment::keep_ksqldb_isolation(&mut config);
+        // The query only fills its store, which a repeated record does not change.
+        let new = QueryChoices { reads_committed: true, ..QueryChoices::default() };
+        self.apply_choices(&id, self.query_choices(&id, new), &mut config);
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let table = Arc::new(source.clone());
         let builder: TopologyBuilder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::dsl::StreamsBuilder;
 
+use super::choices::COMMIT_INTERVAL;
 use super::create::check_replacement;
 use super::dialect::DialectPlan;
 use super::explain::KSQLDB_HEADING;
@@ -21,7 +22,7 @@ use crate::expression::is_enabled;
 use crate::formats::registered;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
-use crate::plan::{PlannedQuery, QueryShape, Step, Target};
+use crate::plan::{PlannedQuery, QueryChoices, QueryShape, Step, Target};
 use crate::planner::Planner;
 use crate::planner::syntax_refusal;
 use crate::processing_errors::{HANDLER, ReportingHandler};
@@ -64,10 +65,15 @@ impl Engine {
             return Err(syntax_refusal(query));
         }
         let version = self.plan_version(id);
-        self.planner().plan(
-            query,
-            Target { name: sink, timestamp_column: time, version, is_stored: self.is_replay() },
-        )
+        let choices = self.query_choices(id, QueryChoices::NEW);
+        let is_stored = self.is_replay();
+        let mut target = Target { name: sink, timestamp_column: time, version, choices, is_stored };
+        let planned = self.planner().plan(query, target)?;
+        if !self.must_repartition(id, query, &planned) {
+            return Ok(planned);
+        }
+        target.choices.repartitions_joins = true;
+        self.planner().plan(query, target)
     }
 
     pub(super) fn create_as(&mut self, create: &CreateAs) -> Result<StatementOutcome> {
@@ -163,6 +169,7 @@ impl Engine {
             // The topics already exist. A deleted topic must not be auto-created with different
             // settings.
             ("producer.allow.auto.create.topics", "false"),
+            (COMMIT_INTERVAL, "2000"),
         ]);
         for (key, value) in self.application_settings() {
             config.set(key, value);
@@ -186,8 +193,9 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let (streams, mut config) = self.new_application(&id)?;
-        super::environment::keep_ksqldb_isolation(&mut config);
-        let builder = self.builder(&streams, &id, self.query_sources(query))?;
+        self.apply_choices(&id, planned.choices, &mut config);
+        let mut builder = self.builder(&streams, &id, self.query_sources(query))?;
+        builder.environment.skips_unused_columns = planned.choices.skips_unused_columns;
         let replaced = self.layouts.get(&id).filter(|_| self.running.contains_key(&id));
         let mut conditions = replaced.map(|layout| layout.conditions.clone()).unwrap_or_default();
         let having =

@@ -7,9 +7,13 @@
 
 mod json;
 mod registry;
+mod stored_source;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use super::QueryChoices;
 use crate::catalog::Source;
 use crate::expression::Settings;
 use crate::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
@@ -44,8 +48,6 @@ pub struct StatementPlan {
     /// Version of the rules that the plan follows. A release ignores unknown plan fields, but
     /// rejects a plan with an unknown version.
     pub version: PlanVersion,
-    /// Whether the statement concerns a view or declares a watermark.
-    pub uses_views: bool,
     /// The rules for the expressions of the statement's query.
     pub rules: Rules,
     /// Settings that affect the statement's meaning. An absent setting was not set at planning
@@ -64,7 +66,8 @@ pub struct StatementPlan {
 }
 
 /// The planning decisions for a query.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct QueryPlan {
     /// Query ID, such as `CTAS_COUNTS_7`.
     pub id: String,
@@ -72,13 +75,19 @@ pub struct QueryPlan {
     /// `None` in plans from earlier releases, which derive it from the query ID.
     pub application_id: Option<String>,
     /// Whether the query starts paused, because it replaces a paused query.
+    #[serde(default)]
     pub is_paused: bool,
     /// Streams and tables that the query reads.
+    #[serde(default)]
     pub reads: Vec<String>,
     /// Stream or table that the query writes to.
     pub writes: String,
     /// Numbers in the names of state stores and internal topics, by plan step.
+    #[serde(default, rename = "numbers")]
     pub node_numbers: BTreeMap<String, u32>,
+    /// Where a ksqlDB query departs from ksqlDB's defaults.
+    #[serde(default)]
+    pub choices: QueryChoices,
     /// The layout of a standard query, or `None` for a ksqlDB query.
     pub standard: Option<StandardLayout>,
     /// If present, the server deletes these rows unless the query writes their keys again.
@@ -88,7 +97,8 @@ pub struct QueryPlan {
 }
 
 /// The records that a table's topic had before a new query started to rebuild the table.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Leftovers {
     /// The ID of the topic.
     pub topic_id: String,
@@ -97,7 +107,8 @@ pub struct Leftovers {
 }
 
 /// The layout of a standard query's state and internal topics.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct StandardLayout {
     /// Number of stateful tasks: the sources' highest partition count when the query was created.
     pub tasks: i32,
@@ -119,7 +130,6 @@ impl Default for StatementPlan {
     fn default() -> Self {
         Self {
             version: PlanVersion::LATEST,
-            uses_views: false,
             rules: Rules::Ksqldb,
             settings: BTreeMap::new(),
             zone: UTC.to_owned(),

@@ -1,16 +1,13 @@
 //! `INSERT INTO … VALUES`.
 
-use std::cell::{Cell, OnceCell};
-
 use super::{Engine, InsertedRecord, TopicFilter};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
-use crate::expression::{Compiler, Scope, Settings};
+use crate::expression::{Compiler, Settings};
 use crate::formats::codec::{Layout, codec};
 use crate::formats::registered;
 use crate::parser::syntax::{Expr, SourceKind};
-use crate::rules::Rules;
 use crate::types::{ColumnRole, SqlType};
 
 impl Engine {
@@ -31,30 +28,6 @@ impl Engine {
             None => String::new(),
         };
         refuse!("Cannot insert values into an unknown stream/table: `{name}`{hint}")
-    }
-
-    /// Returns a warning if an inserted value has a cast that standard SQL rejects. Under ksqlDB's
-    /// rules, such a cast is NULL or wraps around.
-    pub fn insert_warning(&self, value: &Expr, settings: &Settings) -> Option<String> {
-        if !value.any(&|part| matches!(part, Expr::Cast(..))) {
-            return None;
-        }
-        let mut compiler = Compiler::new(&[], &self.functions, settings);
-        let written = compiler.compile(value).ok()?.evaluate(&[]).ok()?;
-        compiler.rules = Rules::Standard;
-        let failure = OnceCell::new();
-        let on_error = |message: &str| {
-            failure.get_or_init(|| message.to_owned());
-        };
-        match compiler.compile(value) {
-            Ok(standard) => {
-                let held_bytes = Cell::new(0);
-                let scope = Scope::new((&[][..]).into(), &held_bytes);
-                (standard.eval)(Scope { on_error: Some(&on_error), ..scope }).ok()?;
-            }
-            Err(error) => on_error(&error.message),
-        }
-        Some(format!("The value {written} was inserted for {value}: {}", failure.get()?))
     }
 
     /// Returns the record for `INSERT … VALUES`, using a session's settings. Has no side effects.

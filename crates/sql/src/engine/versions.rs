@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Engine, PlanVersion, RunningQuery, StatementOutcome};
+use super::{Engine, PlanVersion, QueryChoices, RunningQuery, StatementOutcome};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
 use crate::rules::Rules;
@@ -32,14 +32,14 @@ impl Engine {
         }
     }
 
-    /// Selects the version for a statement whose plan is not stored, but whose query may have run before.
+    /// Selects the version for a statement that an earlier release has run from a queries file.
     ///
     /// When the versions lay out a query's state differently, they also name its internal topics
     /// differently, so the topics in the cluster reveal which version wrote them. A stateless
     /// statement leaves no such trace. It stays on version 1 if that version accepts it, so that an
     /// upgrade does not change its columns and formats.
     pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
-        self.is_headless = true;
+        self.set_headless(Some(QueryChoices::default()));
         if parsed.statement.query().is_none_or(is_stateless) {
             let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
             self.context.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };

@@ -11,6 +11,7 @@ use ottla_streams_core::serde::{Serde, SerdeRef, SessionWindowedSerde, TimeWindo
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{Window, WindowedKey};
 
+use super::QueryEnvironment;
 use crate::catalog::KeyWindow;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::CodecRef;
@@ -25,6 +26,8 @@ pub(crate) struct CodecSerde {
     id_header: &'static str,
     /// Whether each column is used, or `None` if all columns are needed.
     used: Option<Vec<bool>>,
+    /// Whether the other columns may be invalid.
+    skips_unused: bool,
     /// An empty row that all records share.
     empty: Value,
 }
@@ -35,6 +38,7 @@ impl CodecSerde {
             codec,
             id_header: KEY_HEADER,
             used: None,
+            skips_unused: false,
             empty: Value::new(RowValue::from(Row::new())),
         })
     }
@@ -44,15 +48,21 @@ impl CodecSerde {
             codec,
             id_header: VALUE_HEADER,
             used: None,
+            skips_unused: false,
             empty: Value::new(RowValue::from(Row::new())),
         })
     }
 
     /// Creates a value serde that populates only the used columns.
-    pub fn for_used_columns(codec: CodecRef, used: Vec<bool>) -> SerdeRef {
+    pub fn for_used_columns(
+        codec: CodecRef,
+        used: Vec<bool>,
+        environment: &QueryEnvironment,
+    ) -> SerdeRef {
+        let skips_unused = environment.skips_unused_columns;
         let used = Some(used);
         let empty = Value::new(RowValue::from(Row::new()));
-        Arc::new(Self { codec, id_header: VALUE_HEADER, used, empty })
+        Arc::new(Self { codec, id_header: VALUE_HEADER, used, skips_unused, empty })
     }
 }
 
@@ -87,7 +97,14 @@ impl Serde for CodecSerde {
         let row = match (only, &self.used) {
             (Some(column), _) => column.map(RowValue::single),
             (None, None) => self.codec.read_with_id(id, bytes).map(RowValue::from),
-            (None, Some(used)) => self.codec.read_used(id, bytes, used).map(RowValue::from),
+            (None, Some(used)) => {
+                let row = self.codec.read_used(id, bytes, used).or_else(|error| {
+                    let recovered =
+                        self.skips_unused.then(|| self.codec.recover_used(id, bytes, used));
+                    recovered.flatten().ok_or(error)
+                });
+                row.map(RowValue::from)
+            }
         };
         let value =
             |row: RowValue| if row.is_empty() { self.empty.clone() } else { Value::new(row) };

@@ -74,7 +74,11 @@ impl SourceReader {
             extra_columns: extra_columns.filter(|(index, _)| is_needed(*index)).collect(),
             keys: key_codec.clone().map(|codec| windowed(CodecSerde::for_keys(codec), window)),
             plain_key_codec: key_codec.filter(|_| window.is_none()),
-            values: CodecSerde::for_used_columns(Arc::clone(&value_codec), used_values),
+            values: CodecSerde::for_used_columns(
+                Arc::clone(&value_codec),
+                used_values,
+                environment,
+            ),
             value_codec,
             timestamps,
             skipped_times: SkippedTimes::InvalidAndFuture,

@@ -94,6 +94,31 @@ pub trait Codec: Send + Sync {
         let row = self.read_columns(id, bytes, &|index| used.get(index) != Some(&false))?;
         Ok(if used.contains(&true) { row } else { Row::new() })
     }
+
+    /// Reads a record that [`read_used`](Self::read_used) has rejected. Returns `None` unless all of
+    /// its faults are in the unused columns.
+    fn recover_used(&self, _id: Option<&[u8]>, _bytes: &Bytes, _used: &[bool]) -> Option<Row> {
+        None
+    }
+}
+
+/// Reads a row from text, unless the row depends on the bytes that are not valid UTF-8.
+pub(super) fn read_despite_encoding(
+    bytes: &[u8],
+    read: impl Fn(&str) -> Option<Row>,
+) -> Option<Row> {
+    if let Ok(text) = str::from_utf8(bytes) {
+        return read(text);
+    }
+    // A row that is the same under two different repairs contains no repaired character. With
+    // Latin-1 as one of them, this also catches a damaged name of a used column.
+    let mut latin1 = String::new();
+    for chunk in bytes.utf8_chunks() {
+        latin1.push_str(chunk.valid());
+        latin1.extend(chunk.invalid().iter().copied().map(char::from));
+    }
+    let row = read(&latin1)?;
+    (read(&String::from_utf8_lossy(bytes))? == row).then_some(row)
 }
 
 /// A shared codec.

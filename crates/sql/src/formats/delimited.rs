@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use ottla_java::decimal::Decimal;
 
-use super::codec::{ADDED_COLUMNS, Codec};
+use super::codec::{ADDED_COLUMNS, Codec, read_despite_encoding};
 use super::{DELIMITER, Format, FormatKind, exact};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, refuse};
@@ -299,6 +299,17 @@ impl Codec for DelimitedCodec {
             return exact::text(bytes).map(|_| Row::new());
         }
         self.read_line(bytes, Some(used))
+    }
+
+    fn recover_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Option<Row> {
+        read_despite_encoding(bytes, |line| {
+            let values = CsvReader::fields(line, self.delimiter).ok()?;
+            // An empty field is null in any column.
+            let values = values.iter().enumerate().map(|(index, text)| {
+                if used.get(index) == Some(&true) { text.as_str() } else { "" }
+            });
+            self.row(values, Some(used)).ok()
+        })
     }
 }
 

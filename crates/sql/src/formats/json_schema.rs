@@ -156,6 +156,13 @@ impl Codec for JsonSchemaCodec {
         find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
         self.json.document_to_row(&document, &scales, budget, is_used)
     }
+
+    fn recover_used(&self, id: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Option<Row> {
+        let framed = parse_framing(id, bytes).ok()?;
+        // Without its schema, a Base64-encoded decimal could be misread.
+        let needs_schema = self.reader(framed.id).ok()?.is_some();
+        if needs_schema { None } else { self.json.recover_used_columns(framed.data(), used) }
+    }
 }
 
 /// Generates the JSON Schema for the columns.

@@ -21,7 +21,7 @@ use self::flat::FlatReader;
 pub(crate) use self::inferred::InferredJsonCodec;
 pub use self::inferred::{reported_unknown_field, reports_unfit_value};
 use self::writer::{member_prefixes, write_members, write_value};
-use super::codec::Codec;
+use super::codec::{Codec, read_despite_encoding};
 use super::exact;
 use super::infer::{are_union_fields, union_field_index};
 use crate::batch::{ValueRef, Vector};
@@ -137,7 +137,7 @@ impl JsonCodec {
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
         let mut reader = Reader::new(scales, budget, self.truncates_fractions);
-        self.read_columns(document, &mut reader, is_used)
+        self.read_columns(document, &mut reader, is_used, self.validates_unused)
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
@@ -151,9 +151,27 @@ impl JsonCodec {
         {
             return Ok(row);
         }
+        self.parse_document(text, is_used, self.validates_unused)
+    }
+
+    /// Reads the used columns of a document whose other columns may be invalid.
+    pub(super) fn recover_used_columns(&self, text: &[u8], used: &[bool]) -> Option<Row> {
+        let is_used = |index: usize| used[index];
+        read_despite_encoding(text, |text| {
+            self.parse_document(text.as_bytes(), &is_used, false).ok()
+        })
+    }
+
+    fn parse_document(
+        &self,
+        text: &[u8],
+        is_used: &dyn Fn(usize) -> bool,
+        validates_unused: bool,
+    ) -> Result<Row, String> {
         let scales = Scales::new();
         let mut reader = Reader::new(&scales, Budget::for_json(text)?, self.truncates_fractions);
-        let row = self.read_columns(&Json::parse_exact(text)?, &mut reader, is_used)?;
+        let document = Json::parse_exact(text)?;
+        let row = self.read_columns(&document, &mut reader, is_used, validates_unused)?;
         if let (Some(listener), Some(number)) = (&self.on_truncation, &reader.truncated) {
             listener(number);
         }
@@ -165,8 +183,9 @@ impl JsonCodec {
         document: &Json,
         reader: &mut Reader<'_>,
         is_used: &dyn Fn(usize) -> bool,
+        validates_unused: bool,
     ) -> Result<Row, String> {
-        if self.is_unwrapped && !self.validates_unused && !is_used(0) {
+        if self.is_unwrapped && !validates_unused && !is_used(0) {
             return Ok(vec![Datum::Null]);
         }
         if self.is_unwrapped {
@@ -184,7 +203,7 @@ impl JsonCodec {
         for (index, (name, kind)) in self.columns.iter().enumerate() {
             let is_used = is_used(index);
             // An unused column is read only to validate it, and a STRING is always valid.
-            let is_validated = self.validates_unused && *kind != SqlType::String;
+            let is_validated = validates_unused && *kind != SqlType::String;
             let value = (is_used || is_validated).then(|| member(members, name));
             let earlier = reader.truncated.take();
             let value = value.flatten().map(|value| reader.read(value, kind)).transpose()?;
@@ -218,6 +237,10 @@ impl Codec for JsonCodec {
     fn read_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Result<Row, String> {
         let row = self.parse_used_columns(bytes, &|index| used[index])?;
         Ok(if used.contains(&true) { row } else { Row::new() })
+    }
+
+    fn recover_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Option<Row> {
+        self.recover_used_columns(bytes, used)
     }
 }
 

@@ -17,12 +17,15 @@ mod text_encoding;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::{Result, refuse};
 
 pub use codec::{Codec, codec};
 
 /// A serialization format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum FormatKind {
     /// No columns and no data.
     None,
@@ -112,11 +115,13 @@ pub(crate) const INFERRED: &str = "inferred";
 pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
 
 /// A format with its properties.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Format {
     /// The serialization format.
+    #[serde(rename = "format")]
     pub kind: FormatKind,
     /// Format properties by name.
+    #[serde(default)]
     pub properties: BTreeMap<String, String>,
 }
 

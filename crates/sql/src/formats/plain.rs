@@ -90,6 +90,10 @@ impl Codec for KafkaCodec {
             _ => self.read(bytes).map(|_| Row::new()),
         }
     }
+
+    fn recover_used(&self, _: Option<&[u8]>, _: &Bytes, used: &[bool]) -> Option<Row> {
+        (!used.contains(&true)).then(Row::new)
+    }
 }
 
 fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {

@@ -100,13 +100,14 @@ impl Planner<'_> {
             .iter()
             .map(|(name, kind)| (names.internal_name(&aliased.alias, name), kind.clone()))
             .collect();
+        let is_repartitioned = self.repartitions_sources() || names.choices.repartitions_joins;
         Relation {
             kind: aliased.source.kind,
             step: Arc::new(Step::Source(aliased.source.clone())),
             columns,
             window: aliased.source.format.window,
             key_format: aliased.source.format.key.clone(),
-            partitioning: Partitioning::for_source(&aliased.source, self.repartitions_sources()),
+            partitioning: Partitioning::for_source(&aliased.source, is_repartitioned),
         }
     }
 

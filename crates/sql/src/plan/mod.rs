@@ -3,6 +3,7 @@
 //! A row holds every column that later steps may need, including the key columns. The record key is
 //! carried separately.
 
+mod choices;
 mod explain;
 mod groups;
 mod items;
@@ -26,6 +27,7 @@ use crate::planner::{Planner, TableFunctionCall};
 use crate::types::{Column, Columns};
 use crate::version::PlanVersion;
 
+pub use choices::{QueryChoices, VALIDATE_UNUSED_COLUMNS};
 pub use partitioning::{
     JoinInputs, Partitioning, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST,
 };
@@ -161,6 +163,8 @@ pub struct PlannedQuery {
     /// For each value, its index in the key if it is a key column. Empty unless the result goes to
     /// a client.
     pub key_indexes: Vec<Option<usize>>,
+    /// The choices with which the query was planned.
+    pub choices: QueryChoices,
 }
 
 /// Evaluates an expression, returning null if it fails.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_java::similar::nearest;
 
-use super::{Columns, PlanVersion};
+use super::{Columns, PlanVersion, QueryChoices};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
 use crate::parser::Names;
@@ -30,6 +30,7 @@ pub(super) struct NameResolver {
     pub selects_synthetic: bool,
     /// The rules used to plan the query.
     pub version: PlanVersion,
+    pub choices: QueryChoices,
     /// Whether the result goes to a client. Such a query may select system columns without an
     /// alias.
     pub is_for_client: bool,

@@ -29,6 +29,8 @@ pub const REPARTITION_WINDOWS: &str = "ksql.window.repartition.source";
 
 /// The setting that gives all sources [`Partitioning::Unknown`] and implies [`REPARTITION_WINDOWS`].
 /// After a topic has gained partitions, a key's older and newer records are in different partitions.
+///
+/// If it is not set, a new join repartitions its sources if they are not co-partitioned.
 pub const REPARTITION_SOURCES: &str = "ksql.repartition.sources";
 
 impl Planner<'_> {
@@ -89,6 +91,8 @@ impl Partitioning {
 pub struct JoinInputs {
     /// The topics that are joined as their producers partitioned them, unless their keys are windowed.
     pub topics: Vec<String>,
+    /// The remaining topics that are joined in this way. Only a part of their keys is hashed.
+    pub windowed_topics: Vec<String>,
     /// Whether the query itself partitions an input, with Java's default partitioner.
     pub has_repartitioned_input: bool,
 }
@@ -96,7 +100,9 @@ pub struct JoinInputs {
 impl JoinInputs {
     fn add(&mut self, side: &Relation) {
         match &*side.step {
-            Step::Source(source) if source.format.window.is_some() => {}
+            Step::Source(source) if source.format.window.is_some() => {
+                self.windowed_topics.push(source.format.topic.clone());
+            }
             Step::Source(source) => self.topics.push(source.format.topic.clone()),
             Step::Repartition { .. } | Step::Rekey(..) => self.has_repartitioned_input = true,
             Step::ForeignKeyJoin { left, .. } => self.add(left),
@@ -302,7 +308,8 @@ impl Relation {
             }
             _ => {}
         }
-        joins.extend((!inputs.topics.is_empty()).then_some(inputs));
+        let has_topics = !inputs.topics.is_empty() || !inputs.windowed_topics.is_empty();
+        joins.extend(has_topics.then_some(inputs));
         joins
     }
 
@@ -327,6 +334,19 @@ impl Relation {
             return true;
         }
         self.step.inputs().into_iter().any(Self::looks_up_repartitioned_table)
+    }
+
+    /// Returns true if a stream is joined with rows that may still be on their way through a
+    /// repartition topic, so that it can miss them. A table that is read directly is never behind.
+    pub(crate) fn joins_across_repartition_topic(&self) -> bool {
+        if let Step::Join { left, right, .. } = &*self.step
+            && left.kind == SourceKind::Stream
+            && (right.kind == SourceKind::Stream || right.source().is_none())
+            && !self.topics(true).is_empty()
+        {
+            return true;
+        }
+        self.step.inputs().into_iter().any(Self::joins_across_repartition_topic)
     }
 
     /// Returns true if the result depends on the order of records from different partitions: the query has windows, or

@@ -5,7 +5,7 @@ use super::items::{ResultColumn, expand};
 use super::joins::{check_formats, check_shared_topics};
 use super::names::{AliasedSource, NameResolver};
 use super::result::{Keys, check_names};
-use super::{PlanVersion, PlannedQuery, Planner, Relation, Step, TableFunctionCall};
+use super::{PlanVersion, PlannedQuery, Planner, QueryChoices, Relation, Step, TableFunctionCall};
 use crate::catalog::is_reserved;
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
@@ -22,6 +22,7 @@ pub(crate) struct Target<'t> {
     /// The column that holds the result's timestamp.
     pub timestamp_column: Option<&'t str>,
     pub version: PlanVersion,
+    pub choices: QueryChoices,
     /// Whether the statement was accepted before, possibly by a release with fewer checks.
     pub is_stored: bool,
 }
@@ -89,7 +90,7 @@ impl Planner<'_> {
         Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
     }
 
-    fn name_resolver(&self, query: &Query, version: PlanVersion) -> Result<NameResolver> {
+    fn name_resolver(&self, query: &Query, target: Option<Target<'_>>) -> Result<NameResolver> {
         let mut sources = vec![self.resolve_source(&query.from)?];
         for join in &query.joins {
             let aliased = self.resolve_source(&join.source)?;
@@ -101,12 +102,14 @@ impl Planner<'_> {
             }
             sources.push(aliased);
         }
+        let for_client = || QueryChoices::NEW.with_validation_setting(self.settings);
         Ok(NameResolver {
             sources,
             has_windows: query.window.is_some() && query.joins.is_empty(),
             synthetic: None,
             selects_synthetic: false,
-            version,
+            version: target.map_or(PlanVersion::LATEST, |target| target.version),
+            choices: target.map_or_else(for_client, |target| target.choices),
             is_for_client: false,
         })
     }
@@ -180,14 +183,14 @@ impl Planner<'_> {
         }
         let sink = target.map(|target| target.name);
         let time = target.and_then(|target| target.timestamp_column);
-        let version = target.map_or(PlanVersion::LATEST, |target| target.version);
         self.check_functions(query)?;
         self.check_no_table_functions(query)?;
         let is_new = target.is_none_or(|target| !target.is_stored);
         if is_new {
             self.check_table_function_use(query)?;
         }
-        let mut names = self.name_resolver(query, version)?;
+        let mut names = self.name_resolver(query, target)?;
+        let version = names.version;
         if is_new {
             check_shared_topics(&names)?;
         }
@@ -543,6 +546,7 @@ impl Planner<'_> {
             expanded_query: query.clone(),
             first,
             key_indexes: Vec::new(),
+            choices: names.choices,
         })
     }
 
@@ -584,6 +588,7 @@ impl Planner<'_> {
             expanded_query: display_text,
             first,
             key_indexes,
+            choices: names.choices,
         })
     }
 }

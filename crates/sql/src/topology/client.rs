@@ -16,7 +16,8 @@ pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;
 
 impl TopologyBuilder<'_> {
     /// Builds the nodes for a query that passes its rows to `receiver`.
-    pub fn deliver(&self, planned: &PlannedQuery, receiver: RowReceiver) -> Result<()> {
+    pub fn deliver(&mut self, planned: &PlannedQuery, receiver: RowReceiver) -> Result<()> {
+        self.environment.skips_unused_columns = planned.choices.skips_unused_columns;
         let columns = &planned.rows.columns;
         let values: Vec<_> =
             planned.values.iter().map(|value| self.with_error_reporting(value, columns)).collect();

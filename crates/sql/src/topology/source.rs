@@ -72,7 +72,8 @@ impl TopologyBuilder<'_> {
                 || source.timestamp.as_ref().is_some_and(|time| time.name == column.name)
         };
         let columns = source.value().enumerate().map(is_used).collect();
-        let values = CodecSerde::for_used_columns(self.environment.value_codec(source)?, columns);
+        let codec = self.environment.value_codec(source)?;
+        let values = CodecSerde::for_used_columns(codec, columns, &self.environment);
         self.streams.stream(&source.format.topic[..], self.consumed(source, &[source], values)?)
     }
 

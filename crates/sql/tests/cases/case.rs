@@ -121,3 +121,14 @@ fn expand(file: &str, case: &Json, cases: &mut Vec<Case>) {
         }
     }
 }
+
+/// Returns ksqlDB's own values for the settings whose defaults differ in Ottla.
+pub fn ksqldb_defaults() -> impl Iterator<Item = (String, String)> {
+    let defaults = [
+        ("processing.guarantee", "at_least_once"),
+        ("isolation.level", "read_uncommitted"),
+        (ottla_sql::plan::REPARTITION_SOURCES, "false"),
+        (ottla_sql::plan::VALIDATE_UNUSED_COLUMNS, "true"),
+    ];
+    defaults.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()))
+}

@@ -16,7 +16,7 @@ use ottla_sql::{Engine, Error, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 
 use crate::NOT_REFUSED;
-use crate::case::Case;
+use crate::case::{self, Case};
 use crate::compare::check_record;
 use crate::records::{Record, record};
 use crate::{functions, partitions};
@@ -80,7 +80,8 @@ fn engine(case: &Case) -> Result<Engine, String> {
         ("ksql.headers.columns.enabled", "true"),
     ];
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    engine.settings.extend(settings.into_iter().chain(case.properties.iter().cloned()));
+    engine.settings.extend(settings);
+    engine.settings.extend(case::ksqldb_defaults().chain(case.properties.iter().cloned()));
     let known = list(&case.json, "topics");
     for topic in known {
         let number = |name: &str| topic.get(name).and_then(Json::as_i64).unwrap_or(1);

@@ -2,7 +2,7 @@
 
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sql::engine::PlanVersion;
-use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
+use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 use ottla_streams_core::task::ProducerRecord;
 
 use super::*;
@@ -166,6 +166,22 @@ fn results_do_not_depend_on_the_number_of_partitions() {
 }
 
 #[test]
+fn joins_with_a_misplaced_key_do_not_depend_on_the_partitioners() {
+    for (kinds, select) in SHAPES {
+        let mut setup = Setup::new(kinds, &["KAFKA"; 3]);
+        for input in &mut setup.inputs {
+            let salted = [input.topic.as_bytes(), input.key.as_ref().expect("a key")].concat();
+            input.partition = Some(partition_for_key(&salted, 4));
+        }
+        setup.engine.set_misplaced_key();
+        let query = setup.query(select, PlanVersion::LATEST);
+        let results =
+            setup.compare(&query).unwrap_or_else(|difference| panic!("{select}: {difference}"));
+        assert!(results.len() >= KEYS as usize, "{select}: {results:?}");
+    }
+}
+
+#[test]
 fn plans_of_version_1_are_flagged_exactly_if_they_miss_matches() {
     let mut flagged = 0;
     for (kinds, select) in shapes_of_version_1() {
@@ -215,12 +231,15 @@ fn statements_without_a_stored_plan_continue_with_the_topics_that_they_have() {
 }
 
 #[test]
-fn stateless_statements_without_a_stored_plan_keep_version_1() {
+fn stateless_statements_without_a_stored_plan_have_version_1_only_if_they_have_run() {
     let setup = Setup::new("s", &["JSON"]);
     let parsed = setup.statement("SELECT id, f FROM a PARTITION BY NULL");
     let mut planner = setup.engine.clone();
     planner.select_version_by_topics(&parsed);
     assert_eq!(planner.plan(&parsed).expect("a plan").version, PlanVersion::V1);
+    let mut planner = setup.engine.clone();
+    planner.set_headless(None);
+    assert_eq!(planner.plan(&parsed).expect("a plan").version, PlanVersion::LATEST);
 }
 
 /// A repartition topic merges partitions, so when processing a backlog, the windows would drop most
@@ -256,10 +275,11 @@ fn replacement_of_a_running_aggregation_keeps_its_layout() {
 }
 
 #[test]
-fn stream_waits_for_a_table_that_is_repartitioned() {
+fn stream_waits_for_a_table_that_another_thread_may_repartition() {
     for (format, idle) in [("KAFKA", None), ("AVRO", Some("1000"))] {
         let mut setup = Setup::new("st", &["KAFKA", format]);
-        setup.engine.settings.clear();
+        setup.engine.settings =
+            [("ottla.assignment.single.thread".to_owned(), "false".to_owned())].into();
         let query = setup.query("SELECT a.f, b.f FROM a JOIN b ON a.f = b.id", PlanVersion::LATEST);
         assert_eq!(query.config.get("max.task.idle.ms"), idle);
     }
@@ -293,6 +313,7 @@ fn third_source_with_another_partition_count_is_named() {
         setup.engine.topics.insert(topic.to_owned(), TopicSize { partitions, replicas: 1 });
     }
     let select = "SELECT a.id, b.f, c.f FROM a JOIN b ON a.f = b.id JOIN c ON a.id = c.id";
+    setup.engine.settings.insert(REPARTITION_SOURCES.to_owned(), "false".to_owned());
     setup.engine.settings.insert(ottla_sql::rules::STANDARD_SETTING.to_owned(), "false".to_owned());
     let query = setup.query(select, PlanVersion::LATEST);
     let message = setup.engine.check_partitions(&query).expect_err("the counts differ").message;

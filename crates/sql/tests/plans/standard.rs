@@ -9,6 +9,7 @@ const KEY_JOIN: &str = "CREATE TABLE r AS SELECT t.k, u.v FROM t JOIN u ON t.k =
 
 fn sources() -> Engine {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
+    engine.settings.insert(ottla_sql::plan::REPARTITION_SOURCES.to_owned(), "false".to_owned());
     plan(
         &mut engine,
         &[
@@ -47,7 +48,7 @@ fn only_statements_that_ksqldb_refuses_are_standard() {
         assert_eq!(explained.starts_with("Kind: standard query"), is_standard, "{explained}");
         let stored = try_plan(&mut engine, statement).expect(statement).to_json();
         let version = stored.get("version").map(ToString::to_string);
-        assert_eq!(version.as_deref(), Some(if is_standard { "4" } else { "3" }));
+        assert_eq!(version.as_deref(), Some("6"));
     }
 }
 

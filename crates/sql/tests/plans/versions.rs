@@ -128,7 +128,7 @@ fn sources_from_earlier_releases_keep_their_encoding_of_avro_bytes() {
     };
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let (statement, stored) = plan(&mut engine.clone(), &[&create("old", "users")]).remove(0);
-    execute_plan(&mut engine, &(statement, stored.replace(r#""version":3"#, r#""version":2"#)));
+    execute_plan(&mut engine, &(statement, stored.replace(r#""version":6"#, r#""version":2"#)));
     run_at(&mut engine, 1, &create("old", "users"));
     run_at(&mut engine, 2, &create("same_topic", "users"));
     run_at(&mut engine, 3, &create("new", "clicks"));

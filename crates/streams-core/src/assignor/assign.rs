@@ -13,7 +13,7 @@ use super::threads::{self, ThreadTasks};
 use super::version::LATEST_VERSION;
 use super::{
     AssignmentInfo, GroupedTasks, HostInfo, Partition, ProcessId, RackAwareness, TaskAssignor,
-    custom, error_code, high_availability, previous_owners,
+    custom, error_code, high_availability, previous_owners, single_thread,
 };
 use crate::error::Result;
 use crate::task::TaskId;
@@ -37,6 +37,9 @@ pub struct AssignmentConfig {
     /// True if tasks stay with their previous owners regardless of lag, as with Kafka's
     /// `StickyTaskAssignor`.
     pub is_sticky: bool,
+    /// `ottla.assignment.single.thread`: whether one thread runs all active tasks. This takes
+    /// precedence over a custom assignor.
+    pub is_single_thread: bool,
     /// Client and partition racks.
     pub racks: RackAwareness,
     /// The group leader's process ID. The leader triggers the probing rebalance.
@@ -54,6 +57,7 @@ impl Default for AssignmentConfig {
             probing_rebalance_interval_ms: 600_000,
             rack_aware_assignment_tags: Vec::new(),
             is_sticky: false,
+            is_single_thread: false,
             racks: RackAwareness::default(),
             leader: ProcessId::default(),
             now_ms: 0,
@@ -108,7 +112,11 @@ pub fn assign_with(
         tasks.tasks.keys().partition(|task| tasks.tasks[task].is_stateful());
     let mut assigned: Vec<Client> = states.iter().map(|state| Client::new(state, tasks)).collect();
     let has_lags = stateful.iter().all(|task| tasks.tasks[task].end_offset_sum.is_some());
-    let is_probing = if let Some(assignor) = assignor {
+    let standbys = config.num_standby_replicas;
+    let is_probing = if config.is_single_thread {
+        single_thread::assign(&states, &mut assigned, tasks, &stateful, standbys);
+        false
+    } else if let Some(assignor) = assignor {
         custom::assign(assignor, tasks, &states, &mut assigned)?;
         false
     } else if has_lags && !config.is_sticky {
@@ -116,7 +124,6 @@ pub fn assign_with(
         let racks = Racks::new(config, tasks, &processes);
         high_availability::assign(&mut assigned, &stateful, &stateless, config, racks.as_ref())
     } else {
-        let standbys = config.num_standby_replicas;
         previous_owners::assign(&mut assigned, &stateful, &stateless, standbys);
         !config.is_sticky
     };
@@ -143,7 +150,11 @@ pub fn assign_with(
     for (state, client) in states.into_iter().zip(&assigned) {
         let probing_ms = config.now_ms.saturating_add(config.probing_rebalance_interval_ms);
         let probing = (is_probing && state.process_id == config.leader).then_some(probing_ms);
-        let threads = threads::assign(state, client, &stateful);
+        let threads = if config.is_single_thread {
+            single_thread::assign_threads(state, client)
+        } else {
+            threads::assign(state, client, &stateful)
+        };
         context.add_client(state, threads, probing, &mut assignment);
     }
     Ok(assignment)

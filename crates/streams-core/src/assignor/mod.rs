@@ -16,6 +16,7 @@ mod ids;
 mod movement;
 mod previous_owners;
 mod racks;
+mod single_thread;
 mod standby;
 mod subscription;
 #[cfg(test)]

@@ -91,6 +91,8 @@ pub const KEYS: &[Key] = &[
         .or("30000").rule(AtLeast(0)).effect(SAMPLES),
     Key::new("num.standby.replicas", Int, "Number of standby replicas per task.").or("0"),
     Key::new("num.stream.threads", Int, "Number of threads that run tasks.").or("1"),
+    Key::new("ottla.assignment.single.thread", Boolean, "One thread of one instance runs all active tasks, so that `ottla.repartition.keep.order` covers all of them. Takes precedence over `task.assignor.class`.")
+        .or("false"),
     Key::new("ottla.repartition.keep.order", Boolean, "Preserves timestamp order across repartition topics among the tasks of a thread.")
         .or("false"),
     Key::new("poll.ms", Long, "How long a poll waits for records.").or("100"),

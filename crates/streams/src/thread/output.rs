@@ -17,7 +17,7 @@ use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, task};
 use tokio::time::Instant;
 
 use super::ThreadHandle;
-use crate::errors::{client_error, record_error};
+use crate::errors::{NO_TRANSACTIONS, client_error, record_error};
 use crate::state_dir::Positions;
 
 /// Maximum number of pending deliveries. At this limit, the thread waits for the oldest.
@@ -102,7 +102,10 @@ impl RecordCollector {
     pub async fn init(&mut self) -> Result<()> {
         self.is_initialized = true;
         if self.is_transactional {
-            self.producer.init_transactions().await.map_err(|error| client_error(&error))?;
+            self.producer.init_transactions().await.map_err(|error| {
+                let cause = client_error(&error);
+                Error::new(cause.kind(), NO_TRANSACTIONS).caused_by(cause)
+            })?;
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
-//! Stores the columns that a headless server has inferred.
+//! Stores what a headless server has decided: inferred columns, and the choices of its queries.
 //!
 //! They are kept in a compacted topic, so that they outlive the state directory and are the same on
 //! all servers. A server that may not use that topic keeps them in its state directory instead. Both
-//! hold JSON arrays of columns, in the format of stored plans.
+//! hold JSON, in the format of stored plans.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
 use ottla_client::{Error, ErrorCode, ProducerRecord};
-use ottla_sql::engine::{columns_from_json, columns_to_json};
 use ottla_sql::json::Json;
-use ottla_sql::types::Column;
 use ottla_state_topic::{Replication, StateTopic};
 use ottla_world::RealDisk;
 use ottla_world::disk::replace_file;
@@ -24,8 +22,8 @@ use crate::server::Server;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The stored columns. They are loaded on first use, so a file that infers nothing leaves no trace.
-pub(super) struct ColumnMemory<'a> {
+/// The stored decisions. They are loaded on first use.
+pub(super) struct Memory<'a> {
     server: &'a Server,
     loaded: Mutex<Option<Loaded>>,
 }
@@ -36,19 +34,22 @@ struct Loaded {
     entries: BTreeMap<String, Json>,
 }
 
-impl<'a> ColumnMemory<'a> {
+impl<'a> Memory<'a> {
     pub fn new(server: &'a Server) -> Self {
         Self { server, loaded: Mutex::default() }
     }
 
-    pub async fn get(&self, key: &str) -> Result<Option<Vec<Column>>, ApiError> {
-        let columns = self.load().await?.entries.get(key).map(columns_from_json).transpose();
-        columns.map_err(|cause| self.error(&cause))
+    pub async fn get<T>(
+        &self,
+        key: &str,
+        decode: impl FnOnce(&Json) -> Result<T, String>,
+    ) -> Result<Option<T>, ApiError> {
+        let value = self.load().await?.entries.get(key).map(decode).transpose();
+        value.map_err(|cause| self.error(&cause))
     }
 
-    pub async fn set(&self, key: String, columns: Vec<Column>) -> Result<(), ApiError> {
+    pub async fn set(&self, key: String, json: Json) -> Result<(), ApiError> {
         let mut loaded = self.load().await?;
-        let json = columns_to_json(&columns);
         if loaded.entries.insert(key.clone(), json.clone()).as_ref() == Some(&json) {
             return Ok(());
         }
@@ -63,7 +64,7 @@ impl<'a> ColumnMemory<'a> {
         let entries = Json::Object(loaded.entries.clone().into_iter().collect());
         // A server without a writable state directory can still run stateless queries.
         if let Err(error) = self.write_file(&entries.to_string()) {
-            tracing::warn!(%error, file = %self.file().display(), "cannot remember inferred columns");
+            tracing::warn!(%error, file = %self.file().display(), "cannot remember how the queries file was planned");
         }
         Ok(())
     }
@@ -144,14 +145,14 @@ impl<'a> ColumnMemory<'a> {
     fn warn_about_denial(&self, error: &Error) {
         tracing::warn!(
             topic = self.name(), %error,
-            "cannot use the topic for inferred columns; keeping them in the state directory instead"
+            "cannot use the topic for the decisions about the queries file; keeping them in the state directory instead"
         );
     }
 
     fn error(&self, cause: &str) -> ApiError {
         ApiError::new(
             SERVER_ERROR,
-            format!("The stored columns in {} are invalid: {cause}", self.name()),
+            format!("The stored decisions in {} are invalid: {cause}", self.name()),
         )
     }
 }

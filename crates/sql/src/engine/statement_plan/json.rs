@@ -1,123 +1,116 @@
-//! JSON serialization of plans. Unknown fields are ignored when reading, and empty fields are
-//! omitted when writing.
+//! The stored form of plans. Unknown members are ignored when reading, and null members are omitted
+//! when writing. Every release reads the plans of all earlier ones, so a member is never renamed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use ottla_registry::schema::{Dependency, SchemaType};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{Leftovers, PlanVersion, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
-use crate::catalog::{KeyWindow, MaterializedView, Source, TimestampColumn, TopicFormat, ViewKey};
-use crate::formats::{Format, FormatKind};
-use crate::json::{Json, map, number, object, text};
-use crate::parser::syntax::SourceKind;
+use super::stored_source::{StoredColumn, StoredSource};
+use super::{PlanVersion, PlannedSchemas, QueryPlan, StatementPlan};
+use crate::engine::QueryChoices;
+use crate::json::{Json, number};
 use crate::rules::Rules;
 use crate::schemas::{RegisteredSchema, SchemaRestrictions};
 use crate::time::UTC;
-use crate::types::{Column, ColumnRole, SqlType};
+use crate::types::Column;
 
-/// The stored version of a plan that has the rules of version 3 and a standard query. A release
-/// without standard queries rejects only these plans.
-const STANDARD_VERSION: u32 = 4;
-/// The stored version of a plan that has the rules of version 3 and needs a release with views.
-const VIEWS_VERSION: u32 = 5;
-/// Marks a query whose expressions do not have [`Rules::Legacy`]. Release 0.3.0 ignores the member,
-/// so that it can still run the query during a rolling upgrade.
-const EXPRESSIONS_REVISION: u32 = 1;
+/// The stored version of new plans. Plans with the versions 3 to 5 have the same rules, but the
+/// releases that wrote them would ignore a query's choices.
+const STORED_VERSION: i64 = 6;
 
 type DecodeResult<T> = Result<T, String>;
 
-fn list<T>(items: impl IntoIterator<Item = T>, to_json: impl Fn(T) -> Json) -> Json {
-    Json::Array(items.into_iter().map(to_json).collect())
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredPlan {
+    version: i64,
+    settings: BTreeMap<String, String>,
+    zone: Option<String>,
+    /// Absent if the query has [`Rules::Legacy`].
+    expressions: Option<u32>,
+    source: Option<StoredSource>,
+    query: Option<QueryPlan>,
+    schemas: Option<StoredSchemas>,
+    refusal: Option<String>,
 }
 
-fn member<'j>(json: &'j Json, name: &str) -> DecodeResult<&'j Json> {
-    json.get(name).ok_or_else(|| format!("{name} is missing"))
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredSchemas {
+    subjects: BTreeMap<String, u32>,
+    schemas: Vec<StoredSchema>,
 }
 
-fn string_member(json: &Json, name: &str) -> DecodeResult<String> {
-    let value = member(json, name)?.as_str().map(str::to_owned);
-    value.ok_or_else(|| format!("{name} is not a string"))
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredSchema {
+    id: u32,
+    schema_type: String,
+    schema: String,
+    #[serde(default)]
+    dependencies: Vec<StoredDependency>,
+    refuses_writes: Option<String>,
+    refuses_reads: Option<String>,
 }
 
-fn integer<T: TryFrom<i64>>(json: &Json, what: &str) -> DecodeResult<T> {
-    let number = json.as_i64().and_then(|number| T::try_from(number).ok());
-    number.ok_or_else(|| format!("{what} is not an integer"))
-}
-
-fn is_true(json: &Json, name: &str) -> bool {
-    json.get(name) == Some(&Json::Boolean(true))
-}
-
-fn strings(json: Option<&Json>) -> Vec<String> {
-    let elements = json.map_or(&[][..], Json::elements).iter();
-    elements.filter_map(|element| element.as_str().map(str::to_owned)).collect()
-}
-
-fn string_map(json: Option<&Json>) -> BTreeMap<String, String> {
-    let members = json.map_or(&[][..], Json::members).iter();
-    members.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
-}
-
-fn number_map(json: Option<&Json>) -> DecodeResult<BTreeMap<String, u32>> {
-    let members = json.map_or(&[][..], Json::members).iter();
-    members.map(|(key, value)| Ok((key.clone(), integer(value, key)?))).collect()
-}
-
-fn numbers(items: &BTreeMap<String, u32>) -> Json {
-    Json::Object(items.iter().map(|(key, value)| (key.clone(), number(value))).collect())
+#[derive(Serialize, Deserialize)]
+struct StoredDependency {
+    name: String,
+    schema: String,
 }
 
 impl StatementPlan {
     /// Serializes the plan as JSON.
     pub fn to_json(&self) -> Json {
-        let is_standard = self.query.as_ref().is_some_and(|query| query.standard.is_some());
-        let version = if self.uses_views {
-            VIEWS_VERSION
-        } else if is_standard {
-            STANDARD_VERSION
-        } else {
-            self.version as u32
-        };
-        let mut members = vec![("version".to_owned(), number(version))];
-        let mut add = |name: &str, value: Option<Json>| {
-            members.extend(value.map(|value| (name.to_owned(), value)));
-        };
-        add("settings", (!self.settings.is_empty()).then(|| map(&self.settings)));
-        add("zone", (self.zone != UTC).then(|| text(&self.zone)));
-        let has_corrections = self.query.is_some() && self.rules != Rules::Legacy;
-        add("expressions", has_corrections.then(|| number(EXPRESSIONS_REVISION)));
-        add("source", self.source.as_ref().map(source_json));
-        add("query", self.query.as_ref().map(query_json));
-        add("schemas", (!self.schemas.is_empty()).then(|| schemas_json(&self.schemas)));
-        add("refusal", self.rejection.as_ref().map(text));
-        Json::Object(members)
+        let schemas = (!self.schemas.is_empty()).then(|| StoredSchemas {
+            subjects: self.schemas.subjects.clone(),
+            schemas: self.schemas.schemas.values().cloned().map(StoredSchema::from).collect(),
+        });
+        encode(&StoredPlan {
+            version: match self.version {
+                PlanVersion::V1 => 1,
+                PlanVersion::V2 => 2,
+                PlanVersion::V3 => STORED_VERSION,
+            },
+            settings: self.settings.clone(),
+            zone: (self.zone != UTC).then(|| self.zone.clone()),
+            expressions: (self.query.is_some() && self.rules != Rules::Legacy).then_some(1),
+            source: self.source.clone().map(StoredSource::from),
+            query: self.query.clone(),
+            schemas,
+            refusal: self.rejection.clone(),
+        })
     }
 
     /// Parses a plan from JSON. The error explains why this release cannot read the plan.
     pub fn from_json(json: &Json) -> DecodeResult<Self> {
-        let stored_version = integer::<u32>(member(json, "version")?, "version")?;
-        let version = match stored_version {
+        // The other members of a later version may have any form.
+        let version = match json.get("version").and_then(Json::as_i64).ok_or("it has no version")? {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
-            3 | STANDARD_VERSION | VIEWS_VERSION => PlanVersion::V3,
+            3..=STORED_VERSION => PlanVersion::V3,
             other => {
                 return Err(format!(
-                    "its version is {other}, but the highest supported version is {VIEWS_VERSION}"
+                    "its version is {other}, but the highest supported version is {STORED_VERSION}"
                 ));
             }
         };
-        let is_legacy = json.get("query").is_some() && json.get("expressions").is_none();
+        let stored: StoredPlan = decode(json)?;
+        let StoredSchemas { subjects, schemas } = stored.schemas.unwrap_or_default();
+        let schemas = schemas.into_iter().map(|schema| Ok((schema.id, schema.try_into()?)));
+        let is_legacy = stored.query.is_some() && stored.expressions.is_none();
         let mut plan = Self {
             version,
-            uses_views: stored_version == VIEWS_VERSION,
             rules: if is_legacy { Rules::Legacy } else { Rules::Ksqldb },
-            settings: string_map(json.get("settings")),
-            zone: json.get("zone").and_then(Json::as_str).unwrap_or(UTC).to_owned(),
-            source: json.get("source").map(source_from_json).transpose()?,
-            query: json.get("query").map(query_from_json).transpose()?,
-            schemas: json.get("schemas").map(schemas_from_json).transpose()?.unwrap_or_default(),
-            rejection: json.get("refusal").and_then(Json::as_str).map(str::to_owned),
+            settings: stored.settings,
+            zone: stored.zone.unwrap_or_else(|| UTC.to_owned()),
+            source: stored.source.map(Into::into),
+            query: stored.query,
+            schemas: PlannedSchemas { subjects, schemas: schemas.collect::<DecodeResult<_>>()? },
+            rejection: stored.refusal,
         };
         if version < PlanVersion::V3 {
             plan.keep_legacy_bytes();
@@ -126,315 +119,122 @@ impl StatementPlan {
     }
 }
 
-fn query_json(query: &QueryPlan) -> Json {
-    let mut json = object([
-        ("id", text(&query.id)),
-        ("applicationId", Json::text_or_null(query.application_id.as_ref())),
-        ("isPaused", Json::Boolean(query.is_paused)),
-        ("reads", list(&query.reads, text)),
-        ("writes", text(&query.writes)),
-        ("numbers", numbers(&query.node_numbers)),
-    ]);
-    if let (Json::Object(members), Some(layout)) = (&mut json, &query.standard) {
-        let hash = Json::text_or_null(layout.state_hash.as_ref());
-        members.push((
-            "standard".to_owned(),
-            object([("tasks", number(layout.tasks)), ("stateHash", hash)]),
-        ));
+impl QueryChoices {
+    /// Serializes the choices as a stored plan does.
+    pub fn to_json(&self) -> Json {
+        encode(self)
     }
-    if let (Json::Object(members), Some(leftovers)) = (&mut json, &query.leftovers) {
-        let topic_id = ("topicId", text(&leftovers.topic_id));
-        let end_offsets = ("endOffsets", list(&leftovers.end_offsets, number));
-        members.push(("leftovers".to_owned(), object([topic_id, end_offsets])));
+
+    /// Parses the output of [`to_json`](Self::to_json).
+    pub fn from_json(json: &Json) -> DecodeResult<Self> {
+        decode(json)
     }
-    if let (Json::Object(members), Some(retention_ms)) = (&mut json, query.window_retention_ms) {
-        members.push(("windowRetentionMs".to_owned(), number(retention_ms)));
-    }
-    json
-}
-
-fn leftovers_from_json(json: &Json) -> DecodeResult<Leftovers> {
-    let offsets = member(json, "endOffsets")?.elements().iter();
-    Ok(Leftovers {
-        topic_id: string_member(json, "topicId")?,
-        end_offsets: offsets.map(|end| integer(end, "an offset")).collect::<DecodeResult<_>>()?,
-    })
-}
-
-fn layout_from_json(json: &Json) -> DecodeResult<StandardLayout> {
-    Ok(StandardLayout {
-        tasks: integer(member(json, "tasks")?, "tasks")?,
-        state_hash: json.get("stateHash").and_then(Json::as_str).map(str::to_owned),
-    })
-}
-
-fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
-    Ok(QueryPlan {
-        id: string_member(json, "id")?,
-        application_id: json.get("applicationId").and_then(Json::as_str).map(str::to_owned),
-        is_paused: is_true(json, "isPaused"),
-        reads: strings(json.get("reads")),
-        writes: string_member(json, "writes")?,
-        node_numbers: number_map(json.get("numbers"))?,
-        standard: json.get("standard").map(layout_from_json).transpose()?,
-        leftovers: json.get("leftovers").map(leftovers_from_json).transpose()?,
-        window_retention_ms: json.get("windowRetentionMs").and_then(Json::as_i64),
-    })
-}
-
-fn schemas_json(schemas: &PlannedSchemas) -> Json {
-    let dependency = |dependency: &Dependency| {
-        object([("name", text(&dependency.name)), ("schema", text(&dependency.schema))])
-    };
-    let schema = |schema: &RegisteredSchema| {
-        let mut json = object([
-            ("id", number(schema.id)),
-            ("schemaType", text(schema.kind.name())),
-            ("schema", text(&schema.text)),
-            ("dependencies", list(&schema.dependencies, dependency)),
-        ]);
-        let SchemaRestrictions { writes, reads } = &schema.restrictions;
-        for (name, reason) in [("refusesWrites", writes), ("refusesReads", reads)] {
-            if let (Json::Object(members), Some(reason)) = (&mut json, reason) {
-                members.push((name.to_owned(), text(reason)));
-            }
-        }
-        json
-    };
-    object([
-        ("subjects", numbers(&schemas.subjects)),
-        ("schemas", list(schemas.schemas.values(), schema)),
-    ])
-}
-
-fn schemas_from_json(json: &Json) -> DecodeResult<PlannedSchemas> {
-    let dependency = |json: &Json| {
-        Ok::<_, String>(Dependency {
-            name: string_member(json, "name")?,
-            schema: string_member(json, "schema")?,
-        })
-    };
-    let schema = |json: &Json| {
-        let kind = string_member(json, "schemaType")?;
-        let schema = RegisteredSchema {
-            id: integer(member(json, "id")?, "id")?,
-            kind: SchemaType::named(&kind).ok_or_else(|| format!("Unknown schema type {kind}"))?,
-            text: string_member(json, "schema")?,
-            dependencies: json
-                .get("dependencies")
-                .map_or(&[][..], Json::elements)
-                .iter()
-                .map(dependency)
-                .collect::<DecodeResult<_>>()?,
-            restrictions: SchemaRestrictions {
-                writes: json.get("refusesWrites").and_then(Json::as_str).map(str::to_owned),
-                reads: json.get("refusesReads").and_then(Json::as_str).map(str::to_owned),
-            },
-        };
-        Ok::<_, String>((schema.id, schema))
-    };
-    let schemas = json.get("schemas").map_or(&[][..], Json::elements);
-    Ok(PlannedSchemas {
-        subjects: number_map(json.get("subjects"))?,
-        schemas: schemas.iter().map(schema).collect::<DecodeResult<_>>()?,
-    })
-}
-
-fn source_json(source: &Source) -> Json {
-    let TopicFormat { topic, key, value, is_key_unwrapped, is_value_unwrapped, window } =
-        &source.format;
-    let mut members = vec![
-        ("name", text(&source.name)),
-        ("type", text(source.kind.name())),
-        ("columns", columns_to_json(&source.columns)),
-        ("topic", text(topic)),
-        ("partitions", number(source.partitions)),
-        ("replicas", number(source.replicas)),
-        ("keyFormat", format_json(key)),
-        ("valueFormat", format_json(value)),
-        ("hasBareKey", Json::Boolean(*is_key_unwrapped)),
-        ("hasBareValue", Json::Boolean(*is_value_unwrapped)),
-        ("isReadOnly", Json::Boolean(source.is_read_only)),
-    ];
-    members.extend(window.map(|window| ("window", window_json(window))));
-    members.extend(source.query.as_ref().map(|query| ("query", text(query))));
-    members.extend(source.watermark_delay_ms.map(|delay| ("watermarkDelayMs", number(delay))));
-    members.extend(source.view.as_ref().map(|view| ("view", view_json(view))));
-    if let Some(timestamp) = &source.timestamp {
-        members.push(("timestamp", text(&timestamp.name)));
-        members.extend(timestamp.format.as_ref().map(|format| ("timestampFormat", text(format))));
-    }
-    Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
-}
-
-fn source_from_json(json: &Json) -> DecodeResult<Source> {
-    let optional = |name: &str| json.get(name).and_then(Json::as_str).map(str::to_owned);
-    Ok(Source {
-        name: string_member(json, "name")?,
-        kind: match &string_member(json, "type")?[..] {
-            "stream" => SourceKind::Stream,
-            "table" => SourceKind::Table,
-            other => return Err(format!("{other} is neither a stream nor a table")),
-        },
-        columns: columns_from_json(member(json, "columns")?)?,
-        format: TopicFormat {
-            topic: string_member(json, "topic")?,
-            key: format_from_json(member(json, "keyFormat")?)?,
-            value: format_from_json(member(json, "valueFormat")?)?,
-            is_key_unwrapped: is_true(json, "hasBareKey"),
-            is_value_unwrapped: is_true(json, "hasBareValue"),
-            window: json.get("window").map(window_from_json).transpose()?,
-        },
-        timestamp: optional("timestamp")
-            .map(|name| TimestampColumn { name, format: optional("timestampFormat") }),
-        watermark_delay_ms: json.get("watermarkDelayMs").and_then(Json::as_i64),
-        view: json.get("view").map(view_from_json).transpose()?,
-        is_read_only: is_true(json, "isReadOnly"),
-        query: optional("query"),
-        partitions: integer(member(json, "partitions")?, "partitions")?,
-        replicas: integer(member(json, "replicas")?, "replicas")?,
-    })
-}
-
-fn view_json(view: &MaterializedView) -> Json {
-    object([
-        ("hasOpaqueKey", Json::Boolean(view.key == ViewKey::Opaque)),
-        ("ownsTopic", Json::Boolean(view.owns_topic)),
-        ("inferred", list(&view.inferred, |source| source_json(source))),
-    ])
-}
-
-fn view_from_json(json: &Json) -> DecodeResult<MaterializedView> {
-    let inferred = member(json, "inferred")?.elements().iter();
-    Ok(MaterializedView {
-        key: if is_true(json, "hasOpaqueKey") { ViewKey::Opaque } else { ViewKey::Columns },
-        owns_topic: is_true(json, "ownsTopic"),
-        inferred: inferred
-            .map(|json| source_from_json(json).map(Arc::new))
-            .collect::<Result<_, _>>()?,
-    })
-}
-
-fn window_json(window: KeyWindow) -> Json {
-    match window {
-        KeyWindow::Session => object([("type", text(window.name()))]),
-        KeyWindow::Hopping(size) | KeyWindow::Tumbling(size) => {
-            object([("type", text(window.name())), ("size", number(size))])
-        }
-    }
-}
-
-fn window_from_json(json: &Json) -> DecodeResult<KeyWindow> {
-    let size = || integer(member(json, "size")?, "size");
-    match &string_member(json, "type")?[..] {
-        "SESSION" => Ok(KeyWindow::Session),
-        "HOPPING" => size().map(KeyWindow::Hopping),
-        "TUMBLING" => size().map(KeyWindow::Tumbling),
-        other => Err(format!("Unknown window type {other}")),
-    }
-}
-
-fn format_json(format: &Format) -> Json {
-    object([("format", text(format.kind.name())), ("properties", map(&format.properties))])
-}
-
-fn format_from_json(json: &Json) -> DecodeResult<Format> {
-    let kind =
-        FormatKind::from_name(&string_member(json, "format")?).map_err(|error| error.message)?;
-    Ok(Format { kind, properties: string_map(json.get("properties")) })
 }
 
 /// Serializes columns as a stored plan does.
 pub fn columns_to_json(columns: &[Column]) -> Json {
-    list(columns, column_json)
+    encode(&Vec::from_iter(columns.iter().cloned().map(StoredColumn::from)))
 }
 
 /// Parses the output of [`columns_to_json`].
 pub fn columns_from_json(json: &Json) -> DecodeResult<Vec<Column>> {
-    json.elements().iter().map(column_from_json).collect()
+    Ok(decode::<Vec<StoredColumn>>(json)?.into_iter().map(Column::from).collect())
 }
 
-fn column_json(column: &Column) -> Json {
-    let mut members = vec![("name", text(&column.name)), ("type", type_json(&column.kind))];
-    match &column.role {
-        ColumnRole::Value => {}
-        ColumnRole::Key => members.push(("role", text("key"))),
-        ColumnRole::Header(key) => {
-            members.push(("role", text("header")));
-            members.extend(key.as_ref().map(|key| ("header", text(key))));
+impl From<RegisteredSchema> for StoredSchema {
+    fn from(schema: RegisteredSchema) -> Self {
+        let dependency = |Dependency { name, schema }| StoredDependency { name, schema };
+        Self {
+            id: schema.id,
+            schema_type: schema.kind.name().to_owned(),
+            schema: schema.text,
+            dependencies: schema.dependencies.into_iter().map(dependency).collect(),
+            refuses_writes: schema.restrictions.writes,
+            refuses_reads: schema.restrictions.reads,
         }
     }
-    Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
-fn column_from_json(json: &Json) -> DecodeResult<Column> {
-    let role = match json.get("role").and_then(Json::as_str) {
-        None => ColumnRole::Value,
-        Some("key") => ColumnRole::Key,
-        Some("header") => {
-            ColumnRole::Header(json.get("header").and_then(Json::as_str).map(str::to_owned))
+impl TryFrom<StoredSchema> for RegisteredSchema {
+    type Error = String;
+
+    fn try_from(stored: StoredSchema) -> DecodeResult<Self> {
+        let dependency = |StoredDependency { name, schema }| Dependency { name, schema };
+        let kind = &stored.schema_type;
+        Ok(Self {
+            id: stored.id,
+            kind: SchemaType::named(kind).ok_or_else(|| format!("Unknown schema type {kind}"))?,
+            text: stored.schema,
+            dependencies: stored.dependencies.into_iter().map(dependency).collect(),
+            restrictions: SchemaRestrictions {
+                writes: stored.refuses_writes,
+                reads: stored.refuses_reads,
+            },
+        })
+    }
+}
+
+fn encode(stored: &impl Serialize) -> Json {
+    from_value(serde_json::to_value(stored).expect("the keys of all maps are strings"))
+}
+
+/// Deserializes a value without going through text, because types can be nested more deeply than
+/// the parser of `serde_json` allows.
+fn decode<T: DeserializeOwned>(json: &Json) -> DecodeResult<T> {
+    serde_json::from_value(to_value(json)).map_err(|error| error.to_string())
+}
+
+fn from_value(value: Value) -> Json {
+    match value {
+        Value::Null => Json::Null,
+        Value::Bool(value) => Json::Boolean(value),
+        Value::Number(value) => number(value),
+        Value::String(text) => Json::String(text),
+        Value::Array(elements) => Json::Array(elements.into_iter().map(from_value).collect()),
+        Value::Object(members) => {
+            let members = members.into_iter().filter(|(_, value)| !value.is_null());
+            Json::object(members.map(|(name, value)| (name, from_value(value))))
         }
-        Some(other) => return Err(format!("Unknown column role: {other}")),
-    };
-    Ok(Column {
-        name: string_member(json, "name")?,
-        kind: type_from_json(member(json, "type")?)?,
-        role,
-    })
+    }
 }
 
-/// Serializes a simple type as its name, and a parameterized type as an object that maps the name
-/// to the parameters.
-fn type_json(kind: &SqlType) -> Json {
-    let parameters = match kind {
-        SqlType::Decimal(precision, scale) => list([precision, scale], number),
-        SqlType::Array(element) => type_json(element),
-        SqlType::Map(key, value) => list([key, value], |kind| type_json(kind)),
-        SqlType::Struct(fields) => {
-            list(fields, |(name, kind)| Json::Array(vec![text(name), type_json(kind)]))
+fn to_value(json: &Json) -> Value {
+    match json {
+        Json::Boolean(value) => Value::Bool(*value),
+        Json::String(text) => Value::String(text.clone()),
+        Json::Array(elements) => elements.iter().map(to_value).collect(),
+        Json::Object(members) => {
+            members.iter().map(|(name, value)| (name.clone(), to_value(value))).collect()
         }
-        simple => return text(simple.base_type_name()),
-    };
-    object([(kind.base_type_name(), parameters)])
-}
-
-fn type_from_json(json: &Json) -> DecodeResult<SqlType> {
-    let unknown = || format!("Unknown type {json}");
-    let Some(name) = json.as_str() else {
-        let [(name, parameters)] = json.members() else { return Err(unknown()) };
-        return match (&name[..], parameters.elements()) {
-            ("DECIMAL", [precision, scale]) => {
-                Ok(SqlType::Decimal(integer(precision, "precision")?, integer(scale, "scale")?))
-            }
-            ("ARRAY", _) => type_from_json(parameters).map(SqlType::array),
-            ("MAP", [key, value]) => Ok(SqlType::map(type_from_json(key)?, type_from_json(value)?)),
-            ("STRUCT", fields) => {
-                let field = |field: &Json| match field.elements() {
-                    [Json::String(name), kind] => Ok((name.clone(), type_from_json(kind)?)),
-                    _ => Err(unknown()),
-                };
-                fields.iter().map(field).collect::<DecodeResult<_>>().map(SqlType::Struct)
-            }
-            _ => Err(unknown()),
-        };
-    };
-    const SIMPLE: [SqlType; 9] = [
-        SqlType::Boolean,
-        SqlType::Integer,
-        SqlType::Bigint,
-        SqlType::Double,
-        SqlType::String,
-        SqlType::Bytes,
-        SqlType::Date,
-        SqlType::Time,
-        SqlType::Timestamp,
-    ];
-    SIMPLE.into_iter().find(|simple| simple.base_type_name() == name).ok_or_else(unknown)
+        // All numbers in a plan are integers.
+        other => other.as_i64().into(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::catalog::{
+        KeyWindow, MaterializedView, Source, TimestampColumn, TopicFormat, ViewKey,
+    };
+    use crate::engine::{Leftovers, StandardLayout};
+    use crate::formats::{Format, FormatKind};
+    use crate::parser::syntax::SourceKind;
+    use crate::types::{ColumnRole, SqlType};
+
+    /// The source in [`plan`], as release 0.4.0 wrote it, without the closing brace.
+    const SOURCE: &str = r#"{"name":"Clicks \"ä\"","type":"table","columns":[
+        {"name":"K","type":"TIMESTAMP","role":"key"},
+        {"name":"V","type":{"STRUCT":[["a`b",{"DECIMAL":[9,2]}],
+            ["c",{"MAP":["STRING",{"ARRAY":"DATE"}]}],["d",{"STRUCT":[]}]]}},
+        {"name":"H","type":"BYTES","role":"header"},
+        {"name":"I","type":"BYTES","role":"header","header":"x"}],
+        "topic":"clicks","partitions":4,"replicas":1,"keyFormat":{"format":"AVRO","properties":{}},
+        "valueFormat":{"format":"DELIMITED","properties":{"delimiter":" "}},"hasBareKey":true,
+        "hasBareValue":false,"isReadOnly":true,"window":{"type":"HOPPING","size":10000},
+        "query":"CST_CLICKS_3","watermarkDelayMs":5,"timestamp":"V","timestampFormat":"yyyy""#;
 
     fn plan() -> StatementPlan {
         let nested = SqlType::Struct(vec![
@@ -453,7 +253,7 @@ mod tests {
         };
         let source = Source {
             view: None,
-            watermark_delay_ms: None,
+            watermark_delay_ms: Some(5),
             name: "Clicks \"ä\"".to_owned(),
             kind: SourceKind::Table,
             columns: vec![
@@ -476,6 +276,9 @@ mod tests {
             partitions: 4,
             replicas: 1,
         };
+        let inferred = vec![Arc::new(source.clone())];
+        let view = Some(MaterializedView { key: ViewKey::Opaque, owns_topic: true, inferred });
+        let source = Source { view, ..source };
         let dependencies = vec![Dependency { name: "a".to_owned(), schema: "{}".to_owned() }];
         let id = 7;
         let kind = SchemaType::Avro;
@@ -493,6 +296,7 @@ mod tests {
                 reads: vec!["A".to_owned(), "B".to_owned()],
                 writes: "Clicks".to_owned(),
                 node_numbers: [("join-0".to_owned(), 12)].into(),
+                choices: QueryChoices::default(),
                 standard: Some(StandardLayout { tasks: 4, state_hash: Some("0f".to_owned()) }),
                 window_retention_ms: Some(1000),
                 leftovers: Some(Leftovers { topic_id: "id".to_owned(), end_offsets: vec![0, 9] }),
@@ -512,7 +316,45 @@ mod tests {
             let json = Json::parse_exact(plan.to_json().to_string()).expect("JSON");
             assert_eq!(StatementPlan::from_json(&json), Ok(plan));
         }
-        assert_eq!(StatementPlan::default().to_json().to_string(), r#"{"version":3}"#);
+        assert_eq!(plan().to_json().get("version").and_then(Json::as_i64), Some(6));
+    }
+
+    #[test]
+    fn every_member_of_an_earlier_plan_is_read() {
+        let members = format!(
+            r#""settings":{{"topology.optimization":"all"}},"zone":"Europe/Berlin","expressions":1,
+            "source":{SOURCE},"view":{{"hasOpaqueKey":true,"ownsTopic":true,"inferred":[{SOURCE}}}]}}}},
+            "query":{{"id":"CST_CLICKS_3","applicationId":"query_CST_CLICKS_3","isPaused":true,
+                "reads":["A","B"],"writes":"Clicks","numbers":{{"join-0":12}},
+                "standard":{{"tasks":4,"stateHash":"0f"}},
+                "leftovers":{{"topicId":"id","endOffsets":[0,9]}},"windowRetentionMs":1000}},
+            "schemas":{{"subjects":{{"clicks-key":7}},"schemas":[{{"id":7,"schemaType":"AVRO",
+                "schema":"\"string\"","dependencies":[{{"name":"a","schema":"{{}}"}}],
+                "refusesWrites":"no key"}}]}},"refusal":"no""#
+        );
+        for version in 3..=5 {
+            let json = Json::parse_exact(format!(r#"{{"version":{version},{members}}}"#));
+            assert_eq!(StatementPlan::from_json(&json.expect("JSON")), Ok(plan()));
+        }
+    }
+
+    #[test]
+    fn formats_windows_and_types_are_stored_by_their_sql_names() {
+        for kind in FormatKind::all() {
+            assert_eq!(encode(&kind), Json::from(kind.name()));
+        }
+        let session = Json::parse_exact(r#"{"type":"SESSION"}"#).expect("JSON");
+        assert_eq!(decode(&session), Ok(KeyWindow::Session));
+        for kind in [SqlType::Boolean, SqlType::Integer, SqlType::Bigint, SqlType::Double] {
+            assert_eq!(decode(&Json::from(kind.base_type_name())), Ok(kind));
+        }
+    }
+
+    #[test]
+    fn deepest_inferred_type_is_read() {
+        let nest = |kind, _| SqlType::Struct(vec![("F".to_owned(), kind)]);
+        let columns = vec![Column::value("V", (0..64).fold(SqlType::Time, nest))];
+        assert_eq!(columns_from_json(&columns_to_json(&columns)), Ok(columns));
     }
 
     #[test]
@@ -524,9 +366,9 @@ mod tests {
             assert!(error.contains(unknown), "{error}");
         }
         // A newer version means that the plan's unknown fields must not be ignored.
-        let later = Json::parse_exact(r#"{"version":6,"source":{}}"#).expect("JSON");
+        let later = Json::parse_exact(r#"{"version":7,"source":{}}"#).expect("JSON");
         let error = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(error, "its version is 6, but the highest supported version is 5");
+        assert_eq!(error, "its version is 7, but the highest supported version is 6");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

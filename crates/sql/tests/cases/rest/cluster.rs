@@ -101,10 +101,15 @@ impl Cluster {
     }
 
     /// Starts a server that shares only the node with other servers.
-    pub fn server(&self, number: usize) -> Server {
+    pub fn server(
+        &self,
+        number: usize,
+        defaults: impl Iterator<Item = (String, String)>,
+    ) -> Server {
         let service = format!("case{number}_");
         let registry = self.registry(number, "127.0.0.1:0");
-        let sql = self.config(&service, &format!("http://{}", registry.addresses[0]), &service);
+        let mut sql = self.config(&service, &format!("http://{}", registry.addresses[0]), &service);
+        sql.settings = defaults.chain(sql.settings).collect();
         let sql = self.runtime.block_on(SqlServer::start(sql)).expect("a server");
         Server { sql, registry, service }
     }

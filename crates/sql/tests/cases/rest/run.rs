@@ -49,7 +49,7 @@ struct Run<'c> {
 }
 
 pub fn run(cluster: &Cluster, case: &Case, number: usize) -> Result<(), String> {
-    let server = cluster.server(number);
+    let server = cluster.server(number, crate::case::ksqldb_defaults());
     let outcome = Run::new(cluster, &server, case).and_then(|run| run.run_all());
     cluster.runtime.block_on(async {
         server.sql.stop().await;

@@ -3,6 +3,7 @@
 
 mod properties;
 mod recorded;
+mod single_thread;
 
 use std::sync::Arc;
 

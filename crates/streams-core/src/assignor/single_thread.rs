@@ -1,0 +1,51 @@
+//! Assigns all active tasks to one thread (`ottla.assignment.single.thread`).
+//!
+//! A thread can keep timestamp order across repartition topics only among its own tasks. The other
+//! processes hold the standby replicas, and one of them takes over if the thread leaves the group.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::client::Client;
+use super::threads::ThreadTasks;
+use super::{ClientState, GroupedTasks, Member, RUNNING};
+use crate::task::TaskId;
+
+/// Gives all tasks to the process that already runs the most partitions, or else to the one that has
+/// the least to restore. The next `standby_count` processes get all stateful tasks as standbys.
+pub(super) fn assign(
+    states: &[&ClientState],
+    clients: &mut [Client],
+    tasks: &GroupedTasks,
+    stateful: &BTreeSet<TaskId>,
+    standby_count: usize,
+) {
+    let mut ranked: Vec<_> = states.iter().zip(clients).collect();
+    ranked.sort_by_key(|(state, client)| {
+        (Reverse(state.members.iter().map(owned_count).max()), records_to_restore(client))
+    });
+    let mut ranked = ranked.into_iter().map(|(_, client)| client);
+    ranked.next().expect("the group has a member").active = tasks.tasks.keys().copied().collect();
+    ranked.take(standby_count).for_each(|client| client.standby.clone_from(stateful));
+}
+
+/// Gives a process's tasks to the thread that already runs the most partitions. The result is in the
+/// order of `state.members`.
+pub(super) fn assign_threads(state: &ClientState, client: &Client) -> Vec<ThreadTasks> {
+    let mut threads = vec![ThreadTasks::default(); state.members.len()];
+    let members = state.members.iter().zip(&mut threads);
+    let chosen = members.min_by_key(|(member, _)| Reverse(owned_count(member)));
+    let (_, thread) = chosen.expect("every process has a thread");
+    *thread = ThreadTasks { active: client.active.clone(), standby: client.standby.clone() };
+    threads
+}
+
+fn owned_count(member: &Member) -> usize {
+    member.owned.len()
+}
+
+fn records_to_restore(client: &Client) -> u64 {
+    // An unknown lag is negative, and counts as the highest.
+    let lags = client.lags.values().filter(|lag| **lag != RUNNING);
+    lags.map(|lag| lag.cast_unsigned()).fold(0, u64::saturating_add)
+}
