@@ -210,7 +210,7 @@ impl Instances {
 
     pub fn redeploy_join(&self) {
         if self.deployment.outputs.contains(&Output::Joined) {
-            sql::redeploy_join(self.server(), &self.deployment);
+            sql::redeploy_join(self.server());
         }
     }
 

@@ -37,8 +37,8 @@ pub fn scenario(seed: u64) -> Scenario {
     let mut generator = Generator { random, has_long_groups };
     let kind = KINDS[seed as usize % KINDS.len()];
     // Half of the SQL deployments.
-    let is_standard_sql = kind == Kind::Sql && seed % 4 == 3;
-    let mut deployment = generator.deployment(kind, is_standard_sql);
+    let has_views = kind == Kind::Sql && seed % 4 == 3;
+    let mut deployment = generator.deployment(kind, has_views);
     let history = if generator.random.one_in(2) { generator.events() } else { Vec::new() };
 
     let mut step_generators = generator.subset(step_generators(&deployment), 4);
@@ -101,25 +101,30 @@ fn step_generators(deployment: &Deployment) -> Vec<StepGenerator> {
             Step::Evolve(generator.random.choose(&[Evolution::WidenAmount, Evolution::AddField]))
         });
     }
-    if has(Output::Joined) && deployment.kind == Kind::Sql {
+    let has_ksqldb_queries = deployment.kind == Kind::Sql && !deployment.has_views;
+    if has(Output::Joined) && has_ksqldb_queries {
         steps.push(|_| Step::Redeploy);
     }
     if has(Output::Filtered) {
-        let is_replaceable = deployment.kind == Kind::Sql && !deployment.is_standard_sql;
-        steps.push(if is_replaceable { Generator::update_or_replace } else { Generator::update });
+        steps.push(if has_ksqldb_queries {
+            Generator::update_or_replace
+        } else {
+            Generator::update
+        });
     }
     steps
 }
 
 impl Generator {
-    fn deployment(&mut self, kind: Kind, is_standard_sql: bool) -> Deployment {
-        let is_exactly_once = self.random.one_in(2);
+    fn deployment(&mut self, kind: Kind, has_views: bool) -> Deployment {
+        // A view always reads its topics from the beginning, and exactly once.
+        let is_exactly_once = self.random.one_in(2) || has_views;
         let has_queries = matches!(kind, Kind::Streams | Kind::Sql);
         let outputs = match kind {
             Kind::Clients => vec![Output::Copied],
             Kind::Connect => vec![Output::Copied, Output::Lines],
-            // Which rows are late for a standard query's window depends on timing across partitions.
-            Kind::Sql if is_standard_sql => self.subset(
+            // Which rows are late for a view's window depends on timing across partitions.
+            Kind::Sql if has_views => self.subset(
                 vec![Output::Copied, Output::Regrouped, Output::Joined, Output::Filtered],
                 4,
             ),
@@ -153,8 +158,8 @@ impl Generator {
             partitions: 1 + self.random.below(3),
             threads: 1,
             is_exactly_once,
-            starts_at_latest: has_queries && self.random.one_in(2),
-            is_standard_sql,
+            starts_at_latest: has_queries && self.random.one_in(2) && !has_views,
+            has_views,
             membership,
         }
     }

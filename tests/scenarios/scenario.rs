@@ -24,8 +24,8 @@ pub struct Deployment {
     pub threads: usize,
     pub is_exactly_once: bool,
     pub starts_at_latest: bool,
-    /// Whether the SQL queries are standard queries instead of ksqlDB queries.
-    pub is_standard_sql: bool,
+    /// Whether the SQL queries are materialized views instead of ksqlDB queries.
+    pub has_views: bool,
     pub membership: Membership,
 }
 

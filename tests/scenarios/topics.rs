@@ -317,7 +317,8 @@ fn push_varint(bytes: &mut Vec<u8>, value: u64) {
     bytes.push(zigzag as u8);
 }
 
-/// Adds an output record. Its value is a comma-separated list of items, which SQL puts in quotes.
+/// Adds an output record. Its value is a comma-separated list of items, which a ksqlDB query puts in
+/// quotes. A view writes an object with the key and the list.
 fn add_result(results: &mut Results, output: Output, record: &ConsumerRecord) {
     let key = record.key.as_deref().unwrap_or_default();
     let text = |suffix_bytes: usize| String::from_utf8_lossy(&key[..key.len() - suffix_bytes]);
@@ -331,10 +332,16 @@ fn add_result(results: &mut Results, output: Output, record: &ConsumerRecord) {
         _ => text(0).into_owned(),
     };
     let value = record.value_str().map(|value| value.trim_matches('"'));
+    let view_row =
+        value.and_then(|value| serde_json::from_str::<BTreeMap<String, String>>(value).ok());
+    let (key, value) = match &view_row {
+        Some(row) => (&row["K"], Some(&*row["V"])),
+        None => (&key, value),
+    };
     if output.is_table() {
-        results.replace(output, &key, value.map(items).unwrap_or_default());
+        results.replace(output, key, value.map(items).unwrap_or_default());
     } else {
-        results.append(output, &key, value.unwrap_or("null").to_owned());
+        results.append(output, key, value.unwrap_or("null").to_owned());
     }
 }
 

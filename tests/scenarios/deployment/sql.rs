@@ -55,7 +55,7 @@ pub fn deploy(server: &Service, deployment: &Deployment) {
     if !deployment.starts_at_latest {
         statements += EARLIEST;
     }
-    let statement = if deployment.is_standard_sql { standard_statement } else { ksqldb_statement };
+    let statement = if deployment.has_views { view_statement } else { ksqldb_statement };
     statements.extend(deployment.outputs.iter().map(|output| statement(*output)));
     execute(server, &statements);
 }
@@ -87,45 +87,48 @@ fn ksqldb_statement(output: Output) -> String {
         Output::Windowed => aggregate("k", &window("TUMBLING", &format!("SIZE {WINDOW_MS}"))),
         Output::Sessions => aggregate("k", &window("SESSION", &SESSION_GAP_MS.to_string())),
         Output::Joined => {
-            format!("CREATE STREAM {name} (k STRING KEY, v STRING) {sink}; {}", join(false))
+            format!("CREATE STREAM {name} (k STRING KEY, v STRING) {sink}; {}", join())
         }
         Output::Filtered => filter(INITIAL_THRESHOLD),
         Output::Closed | Output::Lines => panic!("SQL scenarios do not compute {output:?}"),
     }
 }
 
-/// Computes the same results as [`ksqldb_statement`], by way of the operators of standard SQL.
-fn standard_statement(output: Output) -> String {
-    let name = output.name();
-    let sink = sink(output);
-    match output {
+/// Computes the same results as [`ksqldb_statement`], by way of the operators of views.
+fn view_statement(output: Output) -> String {
+    let item = "CAST(id AS STRING) || ':' || CAST(amount AS STRING)";
+    let query = match output {
         Output::Copied => format!(
-            "CREATE STREAM {name} {sink} AS SELECT k, {ITEM} AS v
-             FROM (SELECT * FROM events WHERE id % 2 = 0 UNION ALL SELECT * FROM events WHERE id % 2 = 1)
-             PARTITION BY k;"
+            "SELECT k, {item} AS v
+             FROM (SELECT * FROM events WHERE id % 2 = 0 UNION ALL SELECT * FROM events WHERE id % 2 = 1)"
         ),
         Output::Regrouped => format!(
-            "CREATE TABLE {name} {sink} AS SELECT category, ARRAY_JOIN(COLLECT_LIST(item), ',') AS v
-             FROM (SELECT category, {ITEM} AS item FROM events) GROUP BY category;"
+            "SELECT category AS k, ARRAY_JOIN(COLLECT_LIST(item), ',') AS v
+             FROM (SELECT category, {item} AS item FROM events) GROUP BY category"
         ),
-        Output::Joined => format!("CREATE STREAM {name} (k STRING KEY, v STRING) {sink}; {}", join(true)),
+        Output::Joined => format!(
+            "SELECT e.k AS k, {item} || ':' || COALESCE(name, 'none') AS v
+             FROM events e LEFT JOIN names FOR SYSTEM_TIME AS OF e.ROWTIME AS n ON e.k = n.k"
+        ),
         Output::Filtered => format!(
-            "CREATE TABLE {name} {sink} AS
-             WITH ranked AS (SELECT * FROM (SELECT amount, ROW_NUMBER() OVER (ORDER BY amount) AS rn FROM balances) WHERE rn <= 10)
+            "WITH ranked AS (SELECT * FROM (SELECT amount, ROW_NUMBER() OVER (ORDER BY amount) AS rn FROM balances) WHERE rn <= 10)
              SELECT b.k AS k, CAST(SUM(DISTINCT r.amount) AS STRING) AS v
              FROM balances b JOIN ranked r ON b.amount = r.amount
-             GROUP BY b.k HAVING MAX(b.amount) > {INITIAL_THRESHOLD};"
+             GROUP BY b.k HAVING MAX(b.amount) > {INITIAL_THRESHOLD}"
         ),
-        _ => panic!("standard SQL scenarios do not compute {output:?}"),
-    }
+        _ => panic!("scenarios with views do not compute {output:?}"),
+    };
+    format!(
+        "CREATE MATERIALIZED VIEW {} WITH (PARTITIONS = 1, KEY_FORMAT = 'KAFKA') AS {query};",
+        output.name()
+    )
 }
 
-fn join(is_standard: bool) -> String {
-    let events = if is_standard { "(SELECT * FROM events)" } else { "events" };
+fn join() -> String {
     format!(
         "INSERT INTO joined WITH (QUERY_ID = 'JOINED')
          SELECT e.k AS k, {ITEM} + ':' + IFNULL(name, 'none') AS v
-         FROM {events} e LEFT JOIN names n ON e.k = n.k;"
+         FROM events e LEFT JOIN names n ON e.k = n.k;"
     )
 }
 
@@ -141,8 +144,8 @@ pub fn replace_filter(server: &Service, threshold: i64) {
     execute(server, &filter(threshold));
 }
 
-pub fn redeploy_join(server: &Service, deployment: &Deployment) {
-    execute(server, &format!("TERMINATE JOINED; {EARLIEST} {}", join(deployment.is_standard_sql)));
+pub fn redeploy_join(server: &Service) {
+    execute(server, &format!("TERMINATE JOINED; {EARLIEST} {}", join()));
 }
 
 pub fn set_paused(server: &Service, is_paused: bool) {

@@ -5,11 +5,13 @@ use std::{fmt, iter};
 use ottla_sim_support::SimRng;
 
 use crate::construct::Construct;
-use crate::dialect::{Dialect, Rules, list, render};
+use crate::dialect::{Dialect, render};
 use crate::oracle::Expected;
+use crate::pipeline::view_properties;
 use crate::query::Query;
 use crate::random::Choices;
 use crate::source::{Kind, Record, START_MS};
+use crate::value::{Row, Type, Value};
 
 /// The number of times that shrinking may run a test.
 const SHRINK_ATTEMPTS_MAX: usize = 150;
@@ -31,75 +33,78 @@ pub struct Case {
     /// The input, in the order in which it must be produced.
     pub records: Vec<Record>,
     pub expected: Expected,
-    /// The name of the persistent query's result and of its topic.
-    pub sink: String,
+    /// The name of the materialized view and of its topic.
+    pub view: String,
     /// The settings that the query must run with.
     pub settings: Vec<(&'static str, String)>,
-    sink_properties: Vec<String>,
+    with_clause: String,
 }
 
 impl Case {
     /// Generates a case. Cases with different seeds have no names in common.
     pub fn new(seed: u64, registry: Registry) -> Self {
-        Self::generate(seed, &format!("G{seed}"), |rng, prefix| Query::new(rng, prefix, registry))
+        Self::generate(seed, &format!("G{seed}"), registry, Query::new)
     }
 
-    /// Generates a case whose query uses the watermark, `IN` or `EXISTS`.
+    /// Generates a case whose query has event time, `IN` or `EXISTS`.
     pub fn timed(seed: u64, registry: Registry) -> Self {
-        Self::generate(seed, &format!("T{seed}"), |rng, prefix| Query::timed(rng, prefix, registry))
+        Self::generate(seed, &format!("T{seed}"), registry, Query::timed)
     }
 
-    fn generate(seed: u64, prefix: &str, query: impl Fn(&SimRng, &str) -> Option<Query>) -> Self {
+    fn generate(
+        seed: u64,
+        prefix: &str,
+        registry: Registry,
+        query: fn(&SimRng, &str, Registry) -> Option<Query>,
+    ) -> Self {
         let rng = SimRng::new(seed);
         loop {
-            let Some(query) = query(&rng, prefix) else { continue };
+            let Some(query) = query(&rng, prefix, registry) else { continue };
             let records = records(&rng, &query);
             let Some(expected) = Expected::new(&query, &records) else { continue };
-            let rows_min =
-                if query.is_timed() && query.kind == Kind::Stream { TIMED_ROWS_MIN } else { 1 };
+            let rows_min = if query.is_final() { TIMED_ROWS_MIN } else { 1 };
             if expected.continuous.len() < rows_min && !rng.one_in(8) {
                 continue;
             }
-            let sink = format!("{prefix}_RESULT");
+            let view = format!("{prefix}_RESULT");
             let settings = settings(&rng, &query);
-            let mut sink_properties = vec![format!("KAFKA_TOPIC='{sink}'")];
-            if rng.one_in(2) {
-                sink_properties.push(format!("PARTITIONS={}", rng.between(1, 6)));
-            }
-            if rng.one_in(3) {
-                sink_properties.push("VALUE_FORMAT='JSON'".to_owned());
-            }
-            return Self { seed, query, records, expected, sink, settings, sink_properties };
+            let with_clause = view_properties(&rng, registry);
+            return Self { seed, query, records, expected, view, settings, with_clause };
         }
     }
 
-    /// Returns the statement that starts the persistent query.
-    pub fn persistent_statement(&self) -> String {
-        format!(
-            "CREATE {} {} WITH ({}) AS {}",
-            self.query.kind.name(),
-            self.sink,
-            list(self.sink_properties.clone()),
-            self.select(&self.query.partition_by)
-        )
+    /// Returns the statement that creates the materialized view.
+    pub fn view_statement(&self) -> String {
+        let query = self.continuous_query(&self.query.partition_by);
+        format!("CREATE MATERIALIZED VIEW {}{} AS {query};", self.view, self.with_clause)
     }
 
-    /// Returns a pull query for all rows of the persistent query's table, without a semicolon.
-    pub fn pull_query(&self) -> String {
-        let columns = list(self.query.columns.iter().map(|(name, _)| name.clone()));
-        format!("SELECT {columns} FROM {}", self.sink)
-    }
-
-    pub fn push_statement(&self) -> String {
-        self.select(" EMIT CHANGES")
+    pub fn subscribe_statement(&self) -> String {
+        format!("SUBSCRIBE ({});", self.continuous_query(""))
     }
 
     pub fn one_time_statement(&self) -> String {
-        self.select(&self.query.order_by)
+        render(&format!("{}{};", self.query.template, self.query.order_by), Dialect::Ottla)
     }
 
-    fn select(&self, suffix: &str) -> String {
-        render(&format!("{}{suffix};", self.query.template), Dialect::Ottla)
+    /// Returns a `SELECT` for the view's row that has the values of `row` in the columns `key`, if
+    /// literals can express those values.
+    pub fn lookup_statement(&self, key: &[usize], row: &Row) -> Option<String> {
+        let terms = key.iter().map(|index| match (&self.query.columns[*index], &row[*index]) {
+            ((_, Type::Mean), _) | (_, Value::Null) => None,
+            ((name, Type::Boolean), value) => {
+                Some(format!("{name} = {}", *value == Value::from(1)))
+            }
+            ((name, Type::Timestamp), value) => Some(format!("{name} = FROM_UNIXTIME({value})")),
+            ((name, _), value) => Some(format!("{name} = {value}")),
+        });
+        let terms = terms.collect::<Option<Vec<_>>>().filter(|terms| !terms.is_empty())?;
+        Some(format!("SELECT * FROM {} WHERE {};", self.view, terms.join(" AND ")))
+    }
+
+    fn continuous_query(&self, clause: &str) -> String {
+        let emit = if self.query.is_final() { " EMIT FINAL" } else { "" };
+        render(&format!("{}{clause}{emit}", self.query.template), Dialect::View)
     }
 
     /// Removes records for as long as `fails` returns true.
@@ -133,10 +138,9 @@ impl fmt::Display for Case {
         for source in &self.query.sources {
             writeln!(f, "{}", source.create_statement())?;
         }
-        writeln!(f, "{}", self.persistent_statement())?;
+        writeln!(f, "{}", self.view_statement())?;
         writeln!(f, "one-time clauses:{}", self.query.order_by)?;
-        let imitation = render(&self.query.template, Dialect::Sqlite(Rules::Ksqldb));
-        writeln!(f, "in SQLite, with ksqlDB's rules: {imitation}")?;
+        writeln!(f, "in SQLite: {}", render(&self.query.template, Dialect::Sqlite))?;
         self.records.iter().try_for_each(|record| writeln!(f, "{record:?}"))
     }
 }
@@ -169,20 +173,12 @@ fn records(rng: &SimRng, query: &Query) -> Vec<Record> {
 }
 
 fn settings(rng: &SimRng, query: &Query) -> Vec<(&'static str, String)> {
-    let mut settings = vec![("auto.offset.reset", "earliest".to_owned())];
+    let mut settings = Vec::new();
     if !rng.one_in(3) {
         settings.push(("cache.max.bytes.buffering", rng.pick(&["0", "2000"]).to_owned()));
     }
-    if let Some(timing) = query.timing {
-        settings.extend(timing.settings(query));
-        return settings;
-    }
-    if rng.one_in(3) {
-        settings.push(("ottla.sql.watermark.delay.ms", "0".to_owned()));
-    }
-    // The next row of an idle partition can be late.
-    if query.constructs.contains(&Construct::ZeroGracePeriod) || rng.one_in(3) {
-        settings.push(("ottla.sql.watermark.idle.ms", "-1".to_owned()));
+    if let Some(idle_ms) = query.timing.and_then(|timing| timing.idle_ms) {
+        settings.push(("ottla.sql.watermark.idle.ms", idle_ms.to_string()));
     }
     settings
 }
@@ -193,13 +189,10 @@ mod tests {
 
     use super::*;
 
-    fn cases() -> impl Iterator<Item = Case> {
-        (0..200).map(|seed| Case::new(seed, Registry::Available))
-    }
-
     #[test]
     fn most_results_have_rows_and_every_construct_occurs_in_those() {
-        let cases: Vec<_> = cases().filter(|case| !case.expected.continuous.is_empty()).collect();
+        let cases = (0..200).map(|seed| Case::new(seed, Registry::Available));
+        let cases: Vec<_> = cases.filter(|case| !case.expected.continuous.is_empty()).collect();
         assert!(cases.len() >= 180, "{} results have rows", cases.len());
         let used: BTreeSet<_> = cases.iter().flat_map(|case| &case.query.constructs).collect();
         assert_eq!(used.len(), Construct::COUNT, "{used:?}");
@@ -212,14 +205,5 @@ mod tests {
         let mut used: BTreeSet<_> = cases.flat_map(|case| case.query.constructs).collect();
         used.retain(|construct| *construct > Construct::Offset);
         assert_eq!(used.len(), Construct::TIMED_COUNT, "{used:?}");
-    }
-
-    #[test]
-    fn predicted_keys_identify_the_rows_of_tables() {
-        for case in cases().filter(|case| case.query.kind == Kind::Table) {
-            let rows = &case.expected.continuous;
-            let keys: BTreeSet<_> = rows.iter().map(|row| case.query.identity(row)).collect();
-            assert_eq!(keys.len(), rows.len(), "{case}");
-        }
     }
 }

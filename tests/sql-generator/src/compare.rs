@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use crate::case::Case;
 use crate::construct::Construct;
 use crate::oracle::{FOREVER, Oracle};
-use crate::query::Query;
 use crate::source::Kind;
 use crate::timeline::END_MS;
 use crate::value::Row;
@@ -66,14 +65,9 @@ impl Case {
     pub fn check_paused(&self, count: usize, actual: &[Row]) -> Result<(), String> {
         let query = &self.query;
         let records = &self.records[..count];
-        let Some((timing, oracle)) = query.timing.zip(Oracle::new(query, records)) else {
-            return Ok(());
-        };
+        let Some(timing) = query.final_timing() else { return Ok(()) };
+        let oracle = Oracle::new(query, records);
         let (lowest, highest) = timing.watermarks(query, records).into_inner();
-        let only_grows = query.kind == Kind::Stream || query.uses(&[Construct::StreamAsTable]);
-        if !only_grows && (query.has_lag() || lowest < highest) {
-            return Ok(());
-        }
         let allowed = oracle.continuous(highest);
         let required = if query.has_lag() { Vec::new() } else { oracle.continuous(lowest) };
         let early = subtract(actual, &allowed);
@@ -93,8 +87,8 @@ impl Case {
         // A repeated row can match a newer table row, and then has a key that deduplication passes.
         let may_have_new_keys =
             self.query.uses(&[Construct::FirstRow]) && self.query.reads_tables();
-        let drops_rows =
-            !may_have_new_keys && self.query.timing.is_some_and(|timing| timing.drops_late_rows);
+        let drops_rows = !may_have_new_keys
+            && self.query.final_timing().is_some_and(|timing| timing.drops_late_rows);
         (0..self.records.len()).filter(move |index| {
             let record = &self.records[*index];
             drops_rows
@@ -109,75 +103,38 @@ impl Case {
             self.late_records().map(|index| self.records[index].clone()).collect();
         !self.query.reads_tables()
             // Deduplication discards a repeated row as a duplicate, which is not late.
-            && !self.query.uses(&[Construct::GlobalAggregate, Construct::FirstRow])
-            && Oracle::new(&self.query, &records)
-                .is_some_and(|oracle| !oracle.continuous(FOREVER).is_empty())
-    }
-
-    /// Checks a result for which stream rows may have been processed several times.
-    ///
-    /// A stream must contain every correct row. An aggregate of a stream must have every group,
-    /// with at least the correct counts. Other tables that depend on a stream can have any rows.
-    ///
-    /// A query that uses the watermark must have the correct rows and no others, unless it counts
-    /// rows or reads a table. A repeated row can then change any of its final results.
-    ///
-    /// # Errors
-    /// Describes the rows that are lost.
-    pub fn check_at_least_once(&self, actual: &[Row]) -> Result<(), String> {
-        let query = &self.query;
-        let expected = &self.expected.continuous;
-        if query.sources.iter().all(|source| source.kind == Kind::Table) {
-            return compare_rows(actual, expected);
-        }
-        if query.is_timed() {
-            let counting = [Construct::CountedRows, Construct::TopWithNumber];
-            if query.reads_tables() || query.uses(&counting) {
-                return Ok(());
-            }
-            if let Some(row) = actual.iter().find(|row| !expected.contains(row)) {
-                return Err(format!("{row:?} is not a repetition of a correct row"));
-            }
-        }
-        let lost = match (query.kind, &query.counts) {
-            (Kind::Table, _) if query.is_timed() => subtract(expected, actual),
-            (Kind::Stream, _) => subtract(expected, actual),
-            (Kind::Table, None) => Vec::new(),
-            (Kind::Table, Some(counts)) => {
-                let groups: BTreeMap<_, _> =
-                    actual.iter().map(|row| (query.identity(row), row)).collect();
-                let is_lost = |row: &&Row| {
-                    let group = groups.get(&query.identity(row));
-                    group.is_none_or(|group| counts.iter().any(|index| group[*index] < row[*index]))
-                };
-                expected.iter().filter(is_lost).collect()
-            }
-        };
-        if lost.is_empty() { Ok(()) } else { Err(format!("rows are lost: {lost:?}")) }
+            && !self.query.uses(&[Construct::FirstRow])
+            && !Oracle::new(&self.query, &records).continuous(FOREVER).is_empty()
     }
 }
 
-/// The result of a push query, as a client maintains it.
-#[derive(Default)]
+/// The result of a subscription, as a client maintains it.
 pub struct Changes {
-    stream: Vec<Row>,
-    table: BTreeMap<Row, Row>,
+    key: Option<Vec<usize>>,
+    /// The rows by their key, or else the copies of each row.
+    rows: BTreeMap<Row, Vec<Row>>,
 }
 
 impl Changes {
-    /// Adds a stream's row, or replaces or deletes a table's row.
-    pub fn apply(&mut self, query: &Query, row: Row, is_tombstone: bool) {
-        if query.kind == Kind::Stream {
-            assert!(!is_tombstone, "only a table has tombstones");
-            self.stream.push(row);
+    /// `key` has the indexes of the key columns, if the rows can change and include their key.
+    pub fn new(key: Option<Vec<usize>>) -> Self {
+        Self { key, rows: BTreeMap::new() }
+    }
+
+    /// Adds, replaces or deletes a row.
+    pub fn apply(&mut self, row: Row, is_tombstone: bool) {
+        if let Some(key) = &self.key {
+            let key = key.iter().map(|index| row[*index].clone()).collect();
+            self.rows.insert(key, if is_tombstone { Vec::new() } else { vec![row] });
         } else if is_tombstone {
-            self.table.remove(&query.identity(&row));
-        } else if !(query.uses(&[Construct::StreamAsTable]) && query.is_skipped(&row)) {
-            self.table.insert(query.identity(&row), row);
+            let deleted = self.rows.get_mut(&row).and_then(Vec::pop);
+            assert!(deleted.is_some(), "{row:?} was deleted more often than it was added");
+        } else {
+            self.rows.entry(row.clone()).or_default().push(row);
         }
     }
 
     pub fn rows(&self) -> Vec<Row> {
-        self.stream.iter().chain(self.table.values()).cloned().collect()
+        self.rows.values().flatten().cloned().collect()
     }
 }

@@ -10,7 +10,9 @@ pub enum Construct {
     SeveralEqualities,
     ResidualCondition,
     RepeatedSource,
+    /// `FOR SYSTEM_TIME` on a source.
     SourceLookup,
+    /// `FOR SYSTEM_TIME` on a subquery or a `WITH` name.
     SubqueryLookup,
     Subquery,
     With,
@@ -20,10 +22,6 @@ pub enum Construct {
     DistinctAggregate,
     FilteredAggregate,
     Having,
-    TumblingWindow,
-    HoppingWindow,
-    SessionWindow,
-    ZeroGracePeriod,
     SelectDistinct,
     TopOne,
     TopWithNumber,
@@ -37,6 +35,7 @@ pub enum Construct {
     Limit,
     Offset,
     // Only queries with event time use the remaining constructs.
+    EmitFinal,
     Tumble,
     Hop,
     Session,
@@ -62,16 +61,12 @@ pub enum Construct {
     TableTestsTable,
     StreamTestsTable,
     StreamTestsStream,
-    /// `CREATE TABLE` for a result that can also be a stream.
-    StreamAsTable,
+    /// A join of a stream with a table that follows both sides.
+    StreamJoinsTable,
     /// A table may be read by rows whose timestamps are not specified.
     UntimedLookup,
     /// The result is only defined if the rows of each stream have different times.
     UniqueTimes,
-    /// A value depends on how often a row is processed.
-    CountedRows,
-    /// The query avoids [`Self::CountedRows`].
-    OnlyDistinctValues,
     FilteredClosingRecords,
 }
 
@@ -81,36 +76,8 @@ impl Construct {
     #[cfg(test)]
     pub const TIMED_COUNT: usize = Self::FilteredClosingRecords as usize + 1 - Self::COUNT;
 
-    /// Returns true if ksqlDB rejects every continuous query with this construct.
-    pub fn is_only_standard(self) -> bool {
-        matches!(
-            self,
-            Self::SeveralEqualities
-                | Self::ResidualCondition
-                | Self::Subquery
-                | Self::With
-                | Self::GlobalAggregate
-                | Self::DistinctAggregate
-                | Self::FilteredAggregate
-                | Self::SelectDistinct
-                | Self::StreamUnion
-                | Self::Tumble
-                | Self::Hop
-                | Self::Session
-                | Self::IntervalJoin
-                | Self::Over
-                | Self::In
-                | Self::NotIn
-                | Self::Exists
-                | Self::NotExists
-        )
-    }
-
     /// Returns true if the result is only defined for input in timestamp order.
     pub fn needs_time_order(self) -> bool {
-        matches!(
-            self,
-            Self::SourceLookup | Self::SubqueryLookup | Self::ZeroGracePeriod | Self::RankWithTies
-        )
+        matches!(self, Self::SourceLookup | Self::SubqueryLookup | Self::RankWithTies)
     }
 }

@@ -4,42 +4,30 @@
 //! `{text for Ottla|text for SQLite}`. Alternatives can be nested. Flink gets Ottla's text, unless
 //! there is a third alternative.
 //!
-//! Alternatives only translate syntax and streaming. `[text]` gives an expression the rules of a
-//! ksqlDB statement. It is left out for Ottla, and wherever standard SQL applies.
+//! Alternatives only translate syntax and streaming. Only a view or a subscription has `[text]`.
 
 use std::mem;
 use std::str::Chars;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
+    /// Ottla, in a one-time query.
     Ottla,
-    Sqlite(Rules),
-    /// Flink, with ksqlDB's rules.
+    /// Ottla, in a view or a subscription.
+    View,
+    Sqlite,
     #[cfg(all(test, unix))]
     Flink,
-}
-
-/// The meaning of a statement's expressions.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Rules {
-    /// The rules of a `SELECT` without `EMIT`.
-    Standard,
-    /// The rules of persistent queries and push queries.
-    Ksqldb,
 }
 
 impl Dialect {
     fn alternative(self) -> usize {
         match self {
-            Self::Ottla => 0,
-            Self::Sqlite(_) => 1,
+            Self::Ottla | Self::View => 0,
+            Self::Sqlite => 1,
             #[cfg(all(test, unix))]
             Self::Flink => 2,
         }
-    }
-
-    fn imitates_ksqldb(self) -> bool {
-        !matches!(self, Self::Ottla | Self::Sqlite(Rules::Standard))
     }
 }
 
@@ -58,10 +46,9 @@ pub fn wrap_for_flink(before: &str, text: &str, after: &str) -> String {
     format!("{}{text}{}", each("", "", before), each("", "", after))
 }
 
-/// Returns a template that has `before` and `after` around the text where another engine must
-/// imitate ksqlDB's rules.
-pub fn wrap_for_ksqldb_rules(before: &str, text: &str, after: &str) -> String {
-    format!("[{before}]{text}[{after}]")
+/// Returns a template in which only a view or a subscription has the text.
+pub fn only_in_view(text: &str) -> String {
+    format!("[{text}]")
 }
 
 /// Returns a template's text in one dialect.
@@ -77,9 +64,9 @@ fn choose_alternative(characters: &mut Chars<'_>, dialect: Dialect) -> String {
         match characters.next() {
             Some('{') => text += &choose_alternative(characters, dialect),
             Some('[') => {
-                let imitation = choose_alternative(characters, dialect);
-                if dialect.imitates_ksqldb() {
-                    text += &imitation;
+                let optional = choose_alternative(characters, dialect);
+                if dialect == Dialect::View {
+                    text += &optional;
                 }
             }
             Some('|') => alternatives.push(mem::take(&mut text)),

@@ -1,14 +1,8 @@
-//! Scalar expressions.
-//!
-//! In a `SELECT` without `EMIT`, an expression means what it means in SQLite.
-//!
-//! In a ksqlDB statement, it has ksqlDB's rules, which the other dialects spell out. A comparison
-//! with NULL is false. Arithmetic or `LIKE` on NULL and division by zero fail the whole expression,
-//! which is then NULL. `AND`, `OR` and `CASE` do not fail because of an operand that they skip.
+//! Scalar expressions, which mean what they mean in SQLite.
 
 use ottla_sim_support::SimRng;
 
-use crate::dialect::{each, wrap_for_flink, wrap_for_ksqldb_rules};
+use crate::dialect::{each, wrap_for_flink};
 use crate::random::Choices;
 use crate::source::COMMON_VALUES;
 use crate::value::Type;
@@ -18,10 +12,11 @@ use crate::value::Type;
 pub struct Column {
     pub text: String,
     pub kind: Type,
-    pub is_nullable: bool,
+    /// Whether an outer join can have padded a time column.
+    pub is_padded: bool,
     /// Whether the value may come from a sum of integers, which can be a `DECIMAL` in standard SQL.
     pub is_widened: bool,
-    /// Only set in a query with event time.
+    /// Only set for a stream's times.
     pub time: Option<Time>,
 }
 
@@ -38,7 +33,7 @@ pub enum Time {
 
 impl Column {
     pub fn new(text: impl Into<String>, kind: Type) -> Self {
-        Self { text: text.into(), kind, is_nullable: true, is_widened: false, time: None }
+        Self { text: text.into(), kind, is_padded: false, is_widened: false, time: None }
     }
 
     pub fn is_event_time(&self) -> bool {
@@ -48,32 +43,6 @@ impl Column {
     /// Returns true if the column is neither a time column nor a window's bound.
     pub fn is_plain(&self) -> bool {
         self.time.is_none() && self.kind != Type::Timestamp
-    }
-}
-
-/// A part of an expression.
-struct Term {
-    text: String,
-    /// Under ksqlDB's rules, the term fails if any of these conditions is true.
-    failures: Vec<String>,
-}
-
-impl Term {
-    fn infallible(text: String) -> Self {
-        Self { text, failures: Vec::new() }
-    }
-
-    /// Returns the failures of a term that is only evaluated if `condition` is true.
-    fn failures_if(&self, condition: &str) -> Vec<String> {
-        self.failures.iter().map(|failure| format!("({condition} AND {failure})")).collect()
-    }
-
-    fn finish(self) -> String {
-        if self.failures.is_empty() {
-            return self.text;
-        }
-        let guard = format!("CASE WHEN {} THEN NULL ELSE ", self.failures.join(" OR "));
-        wrap_for_ksqldb_rules(&guard, &self.text, " END")
     }
 }
 
@@ -95,16 +64,16 @@ impl<'a> Expressions<'a> {
     }
 
     pub fn condition(&self) -> String {
-        self.predicate(2).finish()
+        self.predicate(2)
     }
 
     /// Returns an expression that is neither a constant nor a plain column.
     pub fn computed(&self) -> Column {
         if self.rng.one_in(8) {
-            return Column::new(self.predicate(1).finish(), Type::Boolean);
+            return Column::new(self.predicate(1), Type::Boolean);
         }
         let column = self.column();
-        self.derived(self.operation(column, 1).finish(), column.kind)
+        self.derived(self.operation(column, 1), column.kind)
     }
 
     /// Returns a column, or sometimes a computed value.
@@ -113,7 +82,7 @@ impl<'a> Expressions<'a> {
     }
 
     pub fn with_type(&self, kind: Type) -> Column {
-        self.derived(self.operand(kind, 1).finish(), kind)
+        self.derived(self.operand(kind, 1), kind)
     }
 
     /// Returns a column whose value may come from any of the columns of its type.
@@ -143,44 +112,40 @@ impl<'a> Expressions<'a> {
         }
     }
 
-    fn operand(&self, kind: Type, depth: u32) -> Term {
+    fn operand(&self, kind: Type, depth: u32) -> String {
         match self.rng.choose(self.columns.iter().filter(|column| column.kind == kind)) {
             Some(column) if !self.rng.one_in(4) => self.term(column, depth),
-            _ => Term::infallible(self.literal(kind)),
+            _ => self.literal(kind),
         }
     }
 
-    fn term(&self, column: &Column, depth: u32) -> Term {
+    fn term(&self, column: &Column, depth: u32) -> String {
         if depth > 0 && self.rng.one_in(4) {
             self.operation(column, depth - 1)
         } else {
-            Term::infallible(column.text.clone())
+            column.text.clone()
         }
     }
 
     /// Returns an operation that has the type of its operand `column`.
-    fn operation(&self, column: &Column, depth: u32) -> Term {
+    fn operation(&self, column: &Column, depth: u32) -> String {
         let Column { text, kind, .. } = column;
         match self.rng.below(5) {
             0..3 if kind.has_arithmetic() => self.arithmetic(column, depth),
             0..3 if *kind == Type::String => {
-                Term::infallible(format!("{}({text})", self.rng.pick(&["UPPER", "LOWER"])))
+                format!("{}({text})", self.rng.pick(&["UPPER", "LOWER"]))
             }
-            3 => Term::infallible(format!("COALESCE({text}, {})", self.literal(*kind))),
+            3 => format!("COALESCE({text}, {})", self.literal(*kind)),
             _ => {
-                let Term { text: when, mut failures } = self.predicate(depth);
+                let when = self.predicate(depth);
                 let then = self.term(column, depth);
                 let otherwise = self.operand(*kind, depth);
-                failures.extend(then.failures_if(&when));
-                failures.extend(otherwise.failures_if(&format!("NOT {when}")));
-                let text =
-                    format!("(CASE WHEN {when} THEN {} ELSE {} END)", then.text, otherwise.text);
-                Term { text, failures }
+                format!("(CASE WHEN {when} THEN {then} ELSE {otherwise} END)")
             }
         }
     }
 
-    fn arithmetic(&self, column: &Column, depth: u32) -> Term {
+    fn arithmetic(&self, column: &Column, depth: u32) -> String {
         let operators: &[&str] =
             if column.kind.is_integer() { &["+", "-", "*", "/", "%"] } else { &["+", "-", "*"] };
         let operator = match self.rng.pick(operators) {
@@ -191,43 +156,36 @@ impl<'a> Expressions<'a> {
         let left = self.term(column, depth);
         // A product of columns could overflow.
         let mut right = match operator {
-            "*" | "%" => Term::infallible(self.rng.pick(&["2", "3", "-2"]).to_owned()),
+            "*" | "%" => self.rng.pick(&["2", "3", "-2"]).to_owned(),
             _ => self.operand(column.kind, depth),
         };
         if operator == "/" {
-            right.text = wrap_for_flink("NULLIF(", &right.text, ", 0)");
+            right = wrap_for_flink("NULLIF(", &right, ", 0)");
         }
-        let text = format!("({} {operator} {})", left.text, right.text);
-        let failures = [left.failures, right.failures, vec![format!("{text} IS NULL")]].concat();
-        Term { text, failures }
+        format!("({left} {operator} {right})")
     }
 
-    fn predicate(&self, depth: u32) -> Term {
+    fn predicate(&self, depth: u32) -> String {
         if depth == 0 || !self.rng.one_in(3) {
             return self.comparison(depth.min(1));
         }
-        let Term { text: left, mut failures } = self.predicate(depth - 1);
+        let left = self.predicate(depth - 1);
         if self.rng.one_in(4) {
-            return Term { text: format!("(NOT {left})"), failures };
+            return format!("(NOT {left})");
         }
         let right = self.predicate(depth - 1);
-        let (operator, negation) = self.rng.pick(&[("AND", ""), ("OR", "NOT "), ("OR", "NOT ")]);
-        failures.extend(right.failures_if(&format!("{negation}{left}")));
-        Term { text: format!("({left} {operator} {})", right.text), failures }
+        format!("({left} {} {right})", self.rng.pick(&["AND", "OR", "OR"]))
     }
 
-    fn comparison(&self, depth: u32) -> Term {
+    fn comparison(&self, depth: u32) -> String {
         let column = self.column();
         let kind = column.kind;
-        let Term { text: left, mut failures } = self.term(column, depth);
+        let left = self.term(column, depth);
         let test = match self.rng.below(10) {
             0 => self.rng.pick(&["IS NULL", "IS NOT NULL", "IS NOT NULL"]).to_owned(),
             1 => format!("IN ({}, {})", self.literal(kind), self.literal(kind)),
             2 if kind.has_arithmetic() => "BETWEEN 0 AND 3".to_owned(),
-            2 if kind == Type::String => {
-                failures.push(format!("{left} IS NULL"));
-                "LIKE 'a%'".to_owned()
-            }
+            2 if kind == Type::String => "LIKE 'a%'".to_owned(),
             _ => {
                 let operator = match self.rng.below(8) {
                     0 if self.allows_equality => "=",
@@ -236,16 +194,12 @@ impl<'a> Expressions<'a> {
                     _ => "<>",
                 };
                 let mut right = self.operand(kind, depth);
-                if right.text == left {
-                    right = Term::infallible(self.literal(kind));
+                if right == left {
+                    right = self.literal(kind);
                 }
-                failures.extend(right.failures);
-                format!("{operator} {}", right.text)
+                format!("{operator} {right}")
             }
         };
-        Term {
-            text: wrap_for_ksqldb_rules("(", &format!("({left} {test})"), " IS TRUE)"),
-            failures,
-        }
+        format!("({left} {test})")
     }
 }

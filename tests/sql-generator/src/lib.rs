@@ -1,12 +1,12 @@
-//! Generates standard SQL queries with their input, and computes their results with SQLite.
+//! Generates SQL queries with their input, and computes their results with SQLite.
 //!
-//! The grammar and the rules for a result's kind and key follow the SQL reference. This crate must
-//! not depend on the SQL engine, so that it cannot share the planner's mistakes.
+//! The grammar follows the SQL reference. This crate must not depend on the SQL engine, so that it
+//! cannot share the planner's mistakes.
 //!
-//! A [`Pipeline`] has views, which must equal SQLite's result whatever their input.
+//! A [`Pipeline`] has views that read each other, and must equal SQLite's result whatever their input.
 //!
-//! The query of every [`Case`] is valid, is not valid in ksqlDB, and has exactly one correct result in
-//! each form. The results can differ, because only the one-time form has the rules of standard SQL.
+//! A [`Case`] has one query, which has exactly one correct result as a view or a subscription, and one
+//! as a one-time query. The two differ only if the view has `EMIT FINAL` or `FOR SYSTEM_TIME`.
 
 mod case;
 mod compare;

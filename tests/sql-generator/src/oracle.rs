@@ -13,7 +13,7 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
 use crate::construct::Construct;
-use crate::dialect::{Dialect, Rules, list, render};
+use crate::dialect::{Dialect, list, render};
 use crate::query::Query;
 use crate::source::{Kind, Record, Source};
 use crate::timeline::END_MS;
@@ -26,7 +26,7 @@ const LAG_MAX_MS: i64 = 1_000_000;
 /// The correct results of a query.
 #[derive(Clone)]
 pub struct Expected {
-    /// The rows of a persistent or push query that has processed all its input.
+    /// The rows of a view or a subscription that has processed all its input.
     pub continuous: Vec<Row>,
     /// The rows of the one-time query.
     pub one_time: Vec<Row>,
@@ -35,10 +35,11 @@ pub struct Expected {
 impl Expected {
     /// Returns `None` if the records do not determine the results.
     pub(crate) fn new(query: &Query, records: &[Record]) -> Option<Self> {
-        let oracle = Oracle::new(query, records)?;
-        let watermark = query.timing.map_or(FOREVER, |timing| END_MS - timing.delay_ms);
+        let oracle = Oracle::new(query, records);
+        let timing = query.final_timing();
+        let watermark = timing.map_or(FOREVER, |timing| END_MS - timing.delay_ms);
         let continuous = oracle.continuous(watermark);
-        if let Some(timing) = query.timing {
+        if let Some(timing) = timing {
             let is_closed = timing.watermarks(query, records) == (watermark..=watermark);
             if !is_closed
                 || query.has_lag() && continuous != oracle.continuous(watermark - LAG_MAX_MS)
@@ -46,8 +47,7 @@ impl Expected {
                 return None;
             }
         }
-        let one_time = Oracle::with_rules(query, records, Rules::Standard)?.one_time();
-        Some(Self { continuous, one_time })
+        Some(Self { continuous, one_time: oracle.one_time() })
     }
 }
 
@@ -55,48 +55,29 @@ impl Expected {
 pub struct Oracle<'q> {
     query: &'q Query,
     database: Connection,
-    rules: Rules,
 }
 
 impl<'q> Oracle<'q> {
-    /// Creates the oracle for a ksqlDB statement. Returns `None` if an aggregate without `GROUP BY`
-    /// may never have had input. Unlike in SQLite, it then has no row.
-    pub fn new(query: &'q Query, records: &[Record]) -> Option<Self> {
-        Self::with_rules(query, records, Rules::Ksqldb)
-    }
-
-    fn with_rules(query: &'q Query, records: &[Record], rules: Rules) -> Option<Self> {
+    pub fn new(query: &'q Query, records: &[Record]) -> Self {
         let database = open(&query.sources, records);
         for (name, template) in &query.looked_up {
-            let text = render(template, Dialect::Sqlite(rules));
+            let text = render(template, Dialect::Sqlite);
             record_versions(&database, name, &text, &periods(query, records)).expect(&text);
         }
-        let has_no_rows = |source: &Source| {
-            select(&database, &format!("SELECT 1 FROM {}_VERSIONS LIMIT 1", source.name), 0)
-                .is_empty()
-        };
-        if query.constructs.contains(&Construct::GlobalAggregate)
-            && query.sources.iter().any(has_no_rows)
-        {
-            return None;
-        }
-        Some(Self { query, database, rules })
+        Self { query, database }
     }
 
-    /// Returns the rows of a continuous query whose operators all have this watermark.
+    /// Returns the rows of a view whose operators all have this watermark.
     pub fn continuous(&self, watermark: i64) -> Vec<Row> {
-        let mut rows = self.rows_at(&self.query.template, watermark);
-        rows.retain(|row| !self.query.is_skipped(row));
-        rows
+        self.rows_at(&self.query.template, watermark)
     }
 
     fn one_time(self) -> Vec<Row> {
         let query = self.query;
         let text = render(&format!("{}{}", query.template, query.order_by), Dialect::Ottla);
-        let may_have_time_syntax = query.window.is_some() || query.timing.is_some();
         // Standard SQL does not say which of several tied rows comes first.
         if query.uses(&[Construct::RankWithTies])
-            || may_have_time_syntax && self.database.prepare(&text).is_err()
+            || query.timing.is_some() && self.database.prepare(&text).is_err()
         {
             return self.final_rows();
         }
@@ -118,7 +99,7 @@ impl<'q> Oracle<'q> {
 
     fn rows_at(&self, template: &str, watermark: i64) -> Vec<Row> {
         self.database.execute("UPDATE CLOCK SET WATERMARK = ?", [watermark]).expect("CLOCK exists");
-        let text = render(template, Dialect::Sqlite(self.rules));
+        let text = render(template, Dialect::Sqlite);
         select(&self.database, &text, self.query.columns.len())
     }
 }

@@ -5,7 +5,7 @@ use std::{fmt, iter};
 use ottla_sim_support::SimRng;
 
 use crate::case::Registry;
-use crate::dialect::{Dialect, Rules, list, render};
+use crate::dialect::{Dialect, list, render};
 use crate::expression::Column;
 use crate::oracle::{open, select};
 use crate::query::{Input, view_query};
@@ -35,20 +35,16 @@ pub struct View {
     /// The rows according to SQLite, once all records have been produced.
     pub expected: Vec<Row>,
     pub is_materialized: bool,
-    properties: Vec<String>,
+    with_clause: String,
 }
 
 impl View {
     pub fn create_statement(&self) -> String {
-        let Self { name, query, .. } = self;
-        match (self.is_materialized, list(self.properties.clone())) {
-            (false, _) => format!("CREATE VIEW {name} AS {query};"),
-            (true, properties) if properties.is_empty() => {
-                format!("CREATE MATERIALIZED VIEW {name} AS {query};")
-            }
-            (true, properties) => {
-                format!("CREATE MATERIALIZED VIEW {name} WITH ({properties}) AS {query};")
-            }
+        let Self { name, query, with_clause, .. } = self;
+        if self.is_materialized {
+            format!("CREATE MATERIALIZED VIEW {name}{with_clause} AS {query};")
+        } else {
+            format!("CREATE VIEW {name} AS {query};")
         }
     }
 }
@@ -78,7 +74,7 @@ impl Pipeline {
         let count = rng.pick(&[2, 2, 3, 3, 4]);
         while views.len() < count {
             let Some((template, columns)) = view_query(&rng, &inputs) else { continue };
-            let text = render(&template, Dialect::Sqlite(Rules::Standard));
+            let text = render(&template, Dialect::Sqlite);
             let expected = select(&database, &text, columns.len());
             if expected.len() > VIEW_ROWS_MAX || expected.len() < 3 && !rng.one_in(6) {
                 continue;
@@ -91,7 +87,7 @@ impl Pipeline {
                 query: render(&template, Dialect::Ottla),
                 expected,
                 is_materialized: views.len() + 1 == count || !rng.one_in(6),
-                properties: properties(&rng, registry),
+                with_clause: view_properties(&rng, registry),
             });
         }
         Self { seed, sources, views, records }
@@ -107,7 +103,8 @@ impl fmt::Display for Pipeline {
     }
 }
 
-fn properties(rng: &SimRng, registry: Registry) -> Vec<String> {
+/// Returns a materialized view's `WITH` clause, or nothing.
+pub(crate) fn view_properties(rng: &SimRng, registry: Registry) -> String {
     let mut properties = Vec::new();
     if rng.one_in(4) {
         properties.push(format!("PARTITIONS={}", rng.between(1, 5)));
@@ -115,7 +112,7 @@ fn properties(rng: &SimRng, registry: Registry) -> Vec<String> {
     if registry == Registry::Available && rng.one_in(6) {
         properties.push(format!("VALUE_FORMAT='{}'", rng.pick(&["AVRO", "JSON_SR"])));
     }
-    properties
+    if properties.is_empty() { String::new() } else { format!(" WITH ({})", list(properties)) }
 }
 
 /// Generates records whose times are in any order, far apart, missing or in the future. The producers

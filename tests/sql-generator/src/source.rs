@@ -51,6 +51,8 @@ pub struct Source {
     pub(crate) key: Vec<(&'static str, Type)>,
     pub(crate) values: Vec<(&'static str, Type)>,
     pub(crate) record_count: usize,
+    /// The delay in the `WATERMARK` clause, which is a whole number of seconds.
+    watermark_delay_ms: Option<i64>,
     key_count: u64,
     key_format: &'static str,
     value_format: &'static str,
@@ -107,6 +109,7 @@ impl Source {
             has_java_partitioner: rng.one_in(2),
             hot_column: (is_large || rng.one_in(4)).then(|| rng.index(values.len())),
             has_time_column: false,
+            watermark_delay_ms: None,
             empty_partitions: 0,
             key,
             values,
@@ -114,7 +117,8 @@ impl Source {
     }
 
     /// Adapts a stream to a query with event time.
-    pub(crate) fn add_event_time(&mut self, rng: &SimRng) {
+    pub(crate) fn add_event_time(&mut self, rng: &SimRng, delay_ms: i64) {
+        self.watermark_delay_ms = Some(delay_ms);
         // The watermark can only be predicted if each record's partition is known.
         self.has_java_partitioner = false;
         self.has_time_column = !rng.one_in(3);
@@ -147,8 +151,14 @@ impl Source {
         let role = if self.kind == Kind::Table { "PRIMARY KEY" } else { "KEY" };
         let key = self.key.iter().map(|(name, kind)| format!("{name} {} {role}", kind.name()));
         let values = self.values.iter().map(|(name, kind)| format!("{name} {}", kind.name()));
+        let watermark = self.watermark_delay_ms.map(|delay_ms| {
+            let time = if self.has_time_column { TIME_COLUMN } else { "ROWTIME" };
+            format!("WATERMARK FOR {time} AS {time} - INTERVAL '{}' SECOND", delay_ms / 1000)
+        });
         let time = match self.window {
-            None if self.has_time_column => format!(", TIMESTAMP='{TIME_COLUMN}'"),
+            None if self.has_time_column && watermark.is_none() => {
+                format!(", TIMESTAMP='{TIME_COLUMN}'")
+            }
             None => String::new(),
             Some(Window::Session) => ", WINDOW_TYPE='SESSION'".to_owned(),
             Some(Window::Time) => {
@@ -159,7 +169,7 @@ impl Source {
             "CREATE {} {name} ({}) WITH (KAFKA_TOPIC='{name}', PARTITIONS={partitions}, \
              KEY_FORMAT='{key_format}', VALUE_FORMAT='{value_format}'{time});",
             self.kind.name(),
-            list(key.chain(values)),
+            list(key.chain(values).chain(watermark)),
         )
     }
 

@@ -25,7 +25,7 @@ const STEP_MS: i64 = 250;
 /// The number of steps in the longest gap of a session.
 const GAP_STEPS_MAX: i64 = 16;
 
-/// How a query depends on the watermark.
+/// How a query depends on the watermark, if it has `EMIT FINAL`.
 #[derive(Clone, Copy)]
 pub struct Timing {
     pub delay_ms: i64,
@@ -65,15 +65,6 @@ impl Timing {
         } else {
             lowest..=highest
         }
-    }
-
-    pub fn settings(self, query: &Query) -> [(&'static str, String); 2] {
-        // A join's grace period replaces the setting.
-        let delay_ms = if query.uses(&[Construct::JoinGracePeriod]) { 700 } else { self.delay_ms };
-        [
-            ("ottla.sql.watermark.delay.ms", delay_ms.to_string()),
-            ("ottla.sql.watermark.idle.ms", self.idle_ms.unwrap_or(-1).to_string()),
-        ]
     }
 
     /// Generates a record for each source index in `turns`, and the closing records.
@@ -143,21 +134,21 @@ impl Case {
         // Each record must reach the sessions only once.
         let is_suitable = query.uses(&[Construct::Session])
             && !query.uses(&[Construct::StreamUnion, Construct::ReusedName]);
-        let timing = query.timing.filter(|timing| is_suitable && timing.has_one_watermark());
+        let timing =
+            query.final_timing().filter(|timing| is_suitable && timing.has_one_watermark());
         let Some((timing, source)) = timing.zip(query.streams().next()) else { return Vec::new() };
         let records = &self.records[..count];
         let watermark = *timing.watermarks(query, records).start();
-        let result = |records: &[Record]| Some(Oracle::new(query, records)?.continuous(watermark));
-        let Some(closed) =
-            result(records).filter(|_| watermark > START_MS && !query.reads_tables())
-        else {
+        if watermark <= START_MS || query.reads_tables() {
             return Vec::new();
-        };
+        }
+        let result = |records: &[Record]| Oracle::new(query, records).continuous(watermark);
+        let closed = result(records);
         (1..=GAP_STEPS_MAX)
             .map(|steps| query.sources[source].record(rng, source, watermark - steps * STEP_MS))
             .filter(|record| {
                 let rows = result(&[records, std::slice::from_ref(record)].concat());
-                rows.is_some_and(|rows| compare_rows(&rows, &closed).is_err())
+                compare_rows(&rows, &closed).is_err()
             })
             .collect()
     }

@@ -2,7 +2,7 @@
 
 mod backlogs;
 mod crash_warning;
-#[expect(dead_code, reason = "only the simulated tasks use at-least-once and late records")]
+#[expect(dead_code, reason = "only the simulated tasks use late records")]
 #[path = "../../../crates/sql/tests/generated/deployment.rs"]
 mod deployment;
 mod dropped_rows;

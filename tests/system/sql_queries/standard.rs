@@ -1,11 +1,11 @@
-//! Generated standard queries on SQL servers that are killed, compared with SQLite.
+//! Generated queries as views on SQL servers that are killed, compared with SQLite.
 //!
-//! The queries run in groups. Each group has a new node, one or two SQL servers with exactly-once
-//! processing, and one `SIGKILL` while its input is being produced. `OTTLA_TEST_ROUNDS=300` runs more
-//! queries, and `OTTLA_TEST_SEED` reruns a single query.
+//! The queries run in groups. Each group has a new node, one or two SQL servers, and one `SIGKILL`
+//! while its input is being produced. `OTTLA_TEST_ROUNDS=300` runs more queries, and `OTTLA_TEST_SEED`
+//! reruns a single query.
 
 pub(super) mod results;
-mod servers;
+pub(super) mod servers;
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ use ottla_client::ProducerRecord;
 use ottla_sim_support::{SimRng, seeds};
 use ottla_sql_generator::{Case, Kind, Registry, Value};
 
-use super::deployment::{self, Deployment, Guarantee, Message, Outcome};
+use super::deployment::{self, Deployment, Message, Outcome};
 use results::ResultTopic;
 use servers::Servers;
 
@@ -38,10 +38,8 @@ async fn run_all(cases: impl Iterator<Item = Case>, server_counts: &[u16]) {
     let cases: Vec<_> = cases.map(without_null_table_keys).collect();
     for group in cases.chunks(GROUP_QUERIES) {
         println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].seed, group.len());
-        let deploy = |case| {
-            Deployment::new(case, Guarantee::ExactlyOnce)
-                .unwrap_or_else(|error| panic!("{case}error: {error}"))
-        };
+        let deploy =
+            |case| Deployment::new(case).unwrap_or_else(|error| panic!("{case}error: {error}"));
         run_group(&group.iter().map(deploy).collect::<Vec<_>>(), server_counts).await;
     }
     println!("{} queries passed", cases.len());
@@ -66,7 +64,7 @@ async fn run_group(group: &[Deployment<'_>], server_counts: &[u16]) {
     }
     let mut query_ids = Vec::new();
     for deployment in group {
-        query_ids.push(require(deployment, "CREATE", servers.start_query(deployment.case).await));
+        query_ids.push(require(deployment, "CREATE", servers.create_view(deployment.case).await));
     }
     for (deployment, id) in group.iter().zip(&query_ids) {
         require(deployment, "startup", servers.wait_for_commit(id).await);
@@ -84,8 +82,8 @@ async fn run_group(group: &[Deployment<'_>], server_counts: &[u16]) {
     }
     for deployment in group {
         let case = deployment.case;
-        require(deployment, "pull", results::check_pull(&servers, case).await);
-        require(deployment, "push", results::check_push(&servers, case).await);
+        require(deployment, "SELECT", results::check_select(&servers, deployment).await);
+        require(deployment, "SUBSCRIBE", results::check_subscription(&servers, deployment).await);
         require(deployment, "one-time", results::check_one_time(&servers, case).await);
     }
     // A duplicate could arrive after the result was first correct.

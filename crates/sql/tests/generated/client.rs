@@ -1,4 +1,4 @@
-//! Runs a case as a push query and as a one-time query.
+//! Runs a case as a subscription and as a one-time query.
 
 use std::collections::BTreeMap;
 
@@ -66,17 +66,17 @@ fn scan(
     Ok(rows)
 }
 
-pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
+pub fn check_subscription(deployment: &Deployment<'_>) -> Outcome<()> {
     let case = deployment.case;
     let rng = SimRng::new(case.seed);
-    let (mut query, mut positions) = start(deployment, &case.push_statement())?;
-    let mut changes = Changes::default();
+    let (mut query, mut positions) = start(deployment, &case.subscribe_statement())?;
+    let mut changes = Changes::new(deployment.visible_key());
     let mut topics = Topics::default();
     let mut now = START_MS;
     let mut run = |input: &[Message]| -> Outcome<Vec<Row>> {
         let mut output = |results: Vec<ResultRow>| {
             for result in results {
-                changes.apply(&case.query, to_row(&result.columns), result.is_tombstone);
+                changes.apply(to_row(&result.columns), result.is_tombstone);
             }
             Ok(())
         };
@@ -103,7 +103,7 @@ pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
         }
         Ok(changes.rows())
     };
-    for phase in phases(&rng, case.records.len(), case.query.is_timed()) {
+    for phase in phases(&rng, case.records.len(), case.query.is_final()) {
         let rows = run(&deployment.input[phase.clone()])?;
         deployment.check_nothing_was_late()?;
         if phase.end < case.records.len() {
@@ -121,19 +121,18 @@ pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
     Ok(())
 }
 
+/// Plans a query, which must have the columns of the view.
 fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
-    let Deployment { case, engine, .. } = deployment;
-    let (query, positions) = plan(engine, text)?;
-    let names: Vec<_> = query.columns.iter().map(|column| &column.name).collect();
-    if !case.query.columns.iter().map(|(name, _)| name).eq(names.iter().copied()) {
-        return Err(format!("the columns are {names:?}").into());
+    let (query, positions) = plan(&deployment.engine, text)?;
+    if !deployment.view().value().eq(&query.columns) {
+        return Err(format!("the columns are {:?}", query.columns).into());
     }
     Ok((query, positions))
 }
 
 fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
     let query = engine.standard_query(&parse_select(engine, text)?)?;
-    let mut query = query.ok_or("ksqlDB accepts the query")?;
+    let mut query = query.ok_or("the query is planned as a ksqlDB query")?;
     let mut positions = Positions::new();
     // Each source has the name of its topic.
     for topic in query.topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>() {

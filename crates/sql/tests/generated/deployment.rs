@@ -1,4 +1,4 @@
-//! Executes a case's statements, serializes its input, and reads its result topic.
+//! Executes a case's statements, serializes its input, and reads its view's topic.
 //!
 //! The system tests also include this file.
 
@@ -8,24 +8,18 @@ use std::sync::{Arc, mpsc};
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sim_support::SimRng;
-use ottla_sql::catalog::Source;
+use ottla_sql::catalog::{Source, ViewKey};
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::PersistentQuery;
-use ottla_sql::formats::FormatKind;
 use ottla_sql::formats::codec::{CodecRef, Layout, codec};
 use ottla_sql::functions::FunctionContext;
+use ottla_sql::parser::syntax::SourceKind;
 use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::types::{ColumnRole, SqlType};
 use ottla_sql::{Engine, StatementOutcome};
-use ottla_sql_generator::{self as generator, Case, Kind, Pipeline, Record, Row, Value, Window};
+use ottla_sql_generator::{self as generator, Case, Pipeline, Record, Row, Value, Window};
 
 pub type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Guarantee {
-    ExactlyOnce,
-    AtLeastOnce,
-}
 
 /// A serialized record.
 #[derive(Clone)]
@@ -37,39 +31,30 @@ pub struct Message {
     pub value: Option<Bytes>,
 }
 
-/// An engine that has a case's sources and its persistent query.
+/// An engine that has a case's sources and its materialized view.
 pub struct Deployment<'c> {
     pub case: &'c Case,
-    pub guarantee: Guarantee,
     pub engine: Engine,
     pub query: PersistentQuery,
     pub input: Vec<Message>,
-    /// The processing log of all queries with event time that the engine runs.
+    /// The processing log of all queries that the engine runs.
     log: mpsc::Receiver<String>,
 }
 
 impl<'c> Deployment<'c> {
-    /// Fails if the query is refused, or does not have the predicted columns and key.
-    pub fn new(case: &'c Case, guarantee: Guarantee) -> Outcome<Self> {
+    /// Fails if the view is refused, or does not have the query's columns.
+    pub fn new(case: &'c Case) -> Outcome<Self> {
         let mut engine = new_engine(&case.query.sources)?;
-        let name = match guarantee {
-            Guarantee::ExactlyOnce => "exactly_once_v2",
-            Guarantee::AtLeastOnce => "at_least_once",
-        };
-        for (name, value) in
-            case.settings.iter().chain(&[("processing.guarantee", name.to_owned())])
-        {
+        for (name, value) in &case.settings {
             engine.settings.insert((*name).to_owned(), value.clone());
         }
         let (sender, log) = mpsc::channel();
-        if case.query.is_timed() {
-            engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
-        }
-        let outcome = engine.execute(&engine.parse(&case.persistent_statement())?[0])?;
+        engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
+        let outcome = engine.execute(&engine.parse(&case.view_statement())?[0])?;
         let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
         engine.check_partitions(&query)?;
         let input = serialize(&engine, &case.query.sources, &case.records, Schema::Declared)?;
-        let deployment = Self { case, guarantee, engine, query: *query, input, log };
+        let deployment = Self { case, engine, query: *query, input, log };
         deployment.check_columns()?;
         Ok(deployment)
     }
@@ -78,8 +63,27 @@ impl<'c> Deployment<'c> {
         &self.engine.running[&self.query.id].explanation
     }
 
-    pub fn sink(&self) -> &Source {
-        &self.engine.catalog.sources[&self.case.sink]
+    pub fn view(&self) -> &Source {
+        &self.engine.catalog.sources[&self.case.view]
+    }
+
+    /// Returns the indexes of the key columns, if the view's rows can change and it selects its key.
+    /// The key of a single row has no columns.
+    pub fn visible_key(&self) -> Option<Vec<usize>> {
+        let view = self.view();
+        if view.kind == SourceKind::Stream || self.has_opaque_key() {
+            return None;
+        }
+        view.key().filter(|key| key.name != "ROWKEY").map(|key| self.position(&key.name)).collect()
+    }
+
+    pub fn has_opaque_key(&self) -> bool {
+        self.view().view.as_ref().is_some_and(|view| view.key == ViewKey::Opaque)
+    }
+
+    /// Returns the index of a selected column.
+    fn position(&self, name: &str) -> Option<usize> {
+        self.view().value().position(|column| column.name == name)
     }
 
     /// Empties the processing log, and returns its last message about late rows.
@@ -112,69 +116,41 @@ impl<'c> Deployment<'c> {
     }
 
     fn check_columns(&self) -> Outcome<()> {
-        let query = &self.case.query;
-        let mut key = Vec::new();
-        let mut values = Vec::new();
-        for (index, (name, kind)) in query.columns.iter().enumerate() {
-            let part = if query.key.contains(&index) { &mut key } else { &mut values };
-            part.push(format!("{name} {}", kind.name()));
-        }
-        if query.kind == Kind::Table && key.is_empty() {
-            key.push("ROWKEY INTEGER".to_owned());
-        }
-        for (role, expected) in [(ColumnRole::Key, key), (ColumnRole::Value, values)] {
-            let columns = self.sink().columns.iter().filter(|column| column.role == role);
-            let actual: Vec<_> =
-                columns.map(|column| format!("{} {}", column.name, column.kind)).collect();
-            if actual != expected {
-                return Err(format!("{role:?} columns are {actual:?}, not {expected:?}").into());
-            }
+        let names: Vec<_> = self.view().value().map(|column| &column.name).collect();
+        if !self.case.query.columns.iter().map(|(name, _)| name).eq(names.iter().copied()) {
+            return Err(format!("the columns are {names:?}").into());
         }
         Ok(())
     }
 
-    /// Checks the records of the result topic, and returns the rows that they amount to.
+    /// Checks the records of the view's topic, and returns the rows that they amount to.
     pub fn read_result(&self, messages: impl IntoIterator<Item = Message>) -> Outcome<Vec<Row>> {
-        let query = &self.case.query;
-        let sink = self.sink();
-        let key_part = Part::new(&self.engine, sink, &ColumnRole::Key)?;
-        let value_part = Part::new(&self.engine, sink, &ColumnRole::Value)?;
+        let view = self.view();
+        let key_part = Part::new(&self.engine, view, &ColumnRole::Key)?;
+        let value_part = Part::new(&self.engine, view, &ColumnRole::Value)?;
         let mut stream = Vec::new();
         let mut table = BTreeMap::new();
-        for message in messages {
-            let (key, bounds) = split_window(message.key.clone(), query.window);
-            let is_placed =
-                |key: &Bytes| partition_for_key(key, sink.partitions) == message.partition;
-            if !key.as_ref().is_none_or(is_placed) {
-                return Err(format!("key {key:?} is in partition {}", message.partition).into());
+        for Message { partition, key, value, .. } in messages {
+            if key.as_ref().is_some_and(|key| partition_for_key(key, view.partitions) != partition)
+            {
+                return Err(format!("key {key:?} is in partition {partition}").into());
             }
-            let Some(value) = message.value else {
-                if query.kind == Kind::Stream {
-                    return Err("a stream has a tombstone".into());
+            let Some(value) = value else {
+                if view.kind == SourceKind::Stream || self.case.query.is_final() {
+                    return Err("a result that only grows has a tombstone".into());
                 }
-                table.remove(&message.key);
+                table.remove(&key);
                 continue;
             };
-            if sink.format.value.kind == FormatKind::Json {
-                let text = String::from_utf8_lossy(&value);
-                if sink.key().any(|column| text.contains(&format!("\"{}\"", column.name))) {
-                    return Err(format!("the value {text} contains a key column").into());
+            let row = value_part.read(Some(&value))?;
+            for (column, value) in view.key().zip(key_part.read(key.as_ref())?) {
+                if self.position(&column.name).is_some_and(|index| row[index] != value) {
+                    return Err(format!("the row {row:?} has the key {key:?}").into());
                 }
             }
-            let key = key_part.read(key.as_ref())?;
-            if query.key.is_empty() && key.iter().any(|value| *value != Value::from(0)) {
-                return Err(format!("ROWKEY is {key:?}").into());
-            }
-            let mut row = value_part.read(Some(&value))?;
-            for (index, value) in query.key.iter().zip(key) {
-                row.insert(*index, value);
-            }
-            if query.window.is_some() && !row[row.len() - 2..].starts_with(&bounds) {
-                return Err(format!("the key of {row:?} has the window {bounds:?}").into());
-            }
-            match query.kind {
-                Kind::Stream => stream.push(row),
-                Kind::Table => drop(table.insert(message.key, row)),
+            match view.kind {
+                SourceKind::Stream => stream.push(row),
+                SourceKind::Table => drop(table.insert(key, row)),
             }
         }
         Ok(stream.into_iter().chain(table.into_values()).collect())
@@ -252,15 +228,6 @@ fn serialize(
         });
     }
     Ok(messages)
-}
-
-/// Returns a key without its window, and the window's start and, for a session, its end.
-fn split_window(key: Option<Bytes>, window: Option<Window>) -> (Option<Bytes>, Row) {
-    let Some(mut key) = key else { return (None, Row::new()) };
-    let count = window.map_or(0, |window| if window == Window::Session { 2 } else { 1 });
-    let suffix = key.split_off(key.len() - 8 * count);
-    let bounds = suffix.as_chunks().0.iter().rev().map(|bytes| i64::from_be_bytes(*bytes).into());
-    (Some(key), bounds.collect())
 }
 
 /// The key or the value of a source's records.

@@ -1,16 +1,16 @@
-//! Generated standard queries, compared with SQLite.
+//! Generated queries, compared with SQLite.
 //!
-//! Each query runs as a persistent query in simulated tasks, as a push query and as a one-time query.
+//! Each query runs as a materialized view in simulated tasks, as a subscription and as a one-time query.
 //! `OTTLA_TEST_ROUNDS=5000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
 //! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
 mod client;
 mod deployment;
-mod persistent;
-mod pull;
+mod materialized;
+mod pipelines;
 mod simulation;
+mod stores;
 mod topics;
-mod views;
 mod worker;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,8 +18,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use ottla_sim_support::{SimRng, seeds};
 use ottla_sql_generator::{Case, Pipeline, Registry};
 
-use deployment::{Deployment, Guarantee, Outcome};
-use persistent::check_persistent;
+use deployment::{Deployment, Outcome};
+use materialized::check_view;
 use worker::Crashes;
 
 const DEFAULT_SEEDS: u64 = 80;
@@ -54,7 +54,7 @@ fn pipelines_of_views_equal_sqlite() {
     let mut failed = Vec::new();
     for seed in seeds(DEFAULT_PIPELINE_SEEDS) {
         let pipeline = Pipeline::new(seed, Registry::Available);
-        let outcome = catch_unwind(|| views::check_pipeline(&pipeline));
+        let outcome = catch_unwind(|| pipelines::check_pipeline(&pipeline));
         match outcome.unwrap_or_else(|_| Err("panicked".into())) {
             Ok(()) => passed += 1,
             Err(error) => {
@@ -79,8 +79,9 @@ fn timed_queries_survive_a_crash_at_any_flush_boundary() {
     let with_few_tasks = |first: u64, registry| {
         let is_small = |case: &Case| {
             let partitions: i32 = case.query.sources.iter().map(|source| source.partitions).sum();
-            partitions <= EXHAUSTIVE_PARTITIONS_MAX
-                && case.persistent_statement().len() <= EXHAUSTIVE_TEXT_BYTES_MAX
+            case.query.is_final()
+                && partitions <= EXHAUSTIVE_PARTITIONS_MAX
+                && case.view_statement().len() <= EXHAUSTIVE_TEXT_BYTES_MAX
         };
         (first..u64::MAX)
             .map(|seed| Case::timed(seed, registry))
@@ -102,22 +103,17 @@ fn small_cases(
 }
 
 fn check_modes(case: &Case) -> Outcome<()> {
-    let exactly_once = Deployment::new(case, Guarantee::ExactlyOnce)?;
-    client::check_one_time(&exactly_once).map_err(|error| format!("one-time: {error}"))?;
-    client::check_push(&exactly_once).map_err(|error| format!("push: {error}"))?;
-    let rng = SimRng::new(!case.seed);
-    check_persistent(&exactly_once, Crashes::OneIn(rng.pick(&[6, 20, 60])))?;
-    let crashes = rng.pick(&[Crashes::Never, Crashes::OneIn(8), Crashes::OneIn(30)]);
-    check_persistent(&Deployment::new(case, Guarantee::AtLeastOnce)?, crashes)?;
-    Ok(())
+    let deployment = Deployment::new(case)?;
+    client::check_one_time(&deployment).map_err(|error| format!("one-time: {error}"))?;
+    client::check_subscription(&deployment).map_err(|error| format!("subscription: {error}"))?;
+    let crashes = Crashes::OneIn(SimRng::new(!case.seed).pick(&[6, 20, 60]));
+    check_view(&deployment, crashes).map(drop)
 }
 
 fn check_boundaries(case: &Case) -> Outcome<()> {
-    for guarantee in [Guarantee::ExactlyOnce, Guarantee::AtLeastOnce] {
-        let deployment = Deployment::new(case, guarantee)?;
-        for boundary in 0..check_persistent(&deployment, Crashes::At(u64::MAX))? {
-            check_persistent(&deployment, Crashes::At(boundary))?;
-        }
+    let deployment = Deployment::new(case)?;
+    for boundary in 0..check_view(&deployment, Crashes::At(u64::MAX))? {
+        check_view(&deployment, Crashes::At(boundary))?;
     }
     Ok(())
 }
@@ -136,7 +132,7 @@ fn check_all(cases: impl Iterator<Item = Case>, check: impl Fn(&Case) -> Outcome
         };
         let case = case.shrink(|smaller| run(smaller).map_err(|next| error = next).is_err());
         println!("\n{case}error: {error}");
-        if let Ok(deployment) = Deployment::new(&case, Guarantee::ExactlyOnce) {
+        if let Ok(deployment) = Deployment::new(&case) {
             println!("{}", deployment.explanation());
         }
         failed.push(case.seed);

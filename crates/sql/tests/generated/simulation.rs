@@ -1,4 +1,4 @@
-//! Schedules the tasks of persistent queries at random, while their input arrives.
+//! Schedules the tasks of materialized views at random, while their input arrives.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use ottla_sql::engine::PersistentQuery;
 use ottla_sql::parser::syntax::SourceKind;
 use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
-use crate::deployment::{Guarantee, Message, Outcome};
+use crate::deployment::{Message, Outcome};
 use crate::topics::Topics;
 use crate::worker::{Cluster, Crashes, Pace, Worker};
 
@@ -27,17 +27,15 @@ pub struct Simulation {
 }
 
 impl Simulation {
-    pub fn new(seed: u64, guarantee: Guarantee, crashes: Crashes) -> Self {
+    pub fn new(seed: u64, crashes: Crashes) -> Self {
         let cluster = Cluster {
-            rng: SimRng::new(seed.rotate_left(32) ^ guarantee as u64),
+            rng: SimRng::new(seed.rotate_left(32)),
             now: START_MS,
             frozen_broker: None,
-            guarantee,
             topics: Topics::default(),
             partition_counts: Arc::default(),
             crashes: Some(crashes),
             boundaries: 0,
-            has_crashed: false,
         };
         Self { cluster, workers: Vec::new(), sink_topics: Vec::new() }
     }
@@ -95,11 +93,6 @@ impl Simulation {
             worker.restart(&self.cluster)?;
         }
         Ok(())
-    }
-
-    /// Returns true if a stream's rows may have been processed several times.
-    pub fn has_repeats(&self) -> bool {
-        self.cluster.guarantee == Guarantee::AtLeastOnce && self.cluster.has_crashed
     }
 
     /// Gives each task `average` turns on average.

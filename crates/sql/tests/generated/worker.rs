@@ -1,10 +1,10 @@
 //! Runs one task as a stream thread does, and crashes it.
 //!
-//! Under exactly-once, a task's output becomes visible together with its offsets. Under
-//! at-least-once, each partition can receive any prefix of the unacknowledged output at any time.
+//! Views run exactly once, so a task's output becomes visible together with its offsets.
 //! A task that crashes loses its stores, and restores them from their changelogs.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,13 +14,11 @@ use ottla_streams_core::task::{InputRecord, ProducerRecord, PunctuationType, Tas
 use ottla_streams_core::topology::{PartitionCounts, TaskOptions, TaskPartitions};
 use ottla_streams_core::{Result, StreamsConfig, Topology};
 
-use crate::deployment::Guarantee;
 use crate::topics::{Partition, Topics};
 
 /// The flush boundaries at which a task crashes.
 #[derive(Clone, Copy, Debug)]
 pub enum Crashes {
-    Never,
     OneIn(u64),
     /// Only the boundary with this index.
     At(u64),
@@ -32,14 +30,12 @@ pub struct Cluster {
     pub now: i64,
     /// The broker that does not answer. It leads every third partition.
     pub frozen_broker: Option<i32>,
-    pub guarantee: Guarantee,
     pub topics: Topics,
     pub partition_counts: Arc<PartitionCounts>,
     /// `None` while the query settles, when boundaries are no longer counted.
     pub crashes: Option<Crashes>,
     /// The number of flush boundaries that tasks have reached.
     pub boundaries: u64,
-    pub has_crashed: bool,
 }
 
 impl Cluster {
@@ -47,12 +43,10 @@ impl Cluster {
     fn crashes_now(&mut self) -> bool {
         let Some(schedule) = self.crashes else { return false };
         let crashes = match schedule {
-            Crashes::Never => false,
             Crashes::OneIn(count) => self.rng.one_in(count),
             Crashes::At(boundary) => boundary == self.boundaries,
         };
         self.boundaries += 1;
-        self.has_crashed |= crashes;
         crashes
     }
 }
@@ -74,7 +68,7 @@ pub struct Worker {
     positions: BTreeMap<Partition, usize>,
     /// The committed offset and partition time.
     committed: BTreeMap<Partition, (usize, i64)>,
-    unacknowledged: BTreeMap<Partition, Vec<InputRecord>>,
+    uncommitted: BTreeMap<Partition, Vec<InputRecord>>,
 }
 
 impl Worker {
@@ -95,7 +89,7 @@ impl Worker {
             partitions,
             positions: BTreeMap::new(),
             committed: BTreeMap::new(),
-            unacknowledged: BTreeMap::new(),
+            uncommitted: BTreeMap::new(),
         })
     }
 
@@ -132,7 +126,7 @@ impl Worker {
         }
         let records = self.task.take_produced();
         self.send(records, cluster);
-        if !self.unacknowledged.is_empty() && cluster.crashes_now() {
+        if !self.uncommitted.is_empty() && cluster.crashes_now() {
             self.restart(cluster)?;
         }
         Ok(())
@@ -140,23 +134,19 @@ impl Worker {
 
     fn commit(&mut self, cluster: &mut Cluster) -> Result<()> {
         let offsets = self.task.commit()?;
-        let mut has_output = !self.unacknowledged.is_empty();
+        let mut has_output = !self.uncommitted.is_empty();
         let mut round = Some(self.task.take_produced());
         while let Some(records) = round {
             has_output |= !records.is_empty();
             self.send(records, cluster);
-            if cluster.guarantee == Guarantee::AtLeastOnce {
-                if !self.unacknowledged.is_empty() && cluster.crashes_now() {
-                    return self.restart(cluster);
-                }
-                self.acknowledge(&mut cluster.topics, |count| count);
-            }
             round = self.task.take_next_round();
         }
         if has_output && cluster.crashes_now() {
             return self.restart(cluster);
         }
-        self.acknowledge(&mut cluster.topics, |count| count);
+        for record in mem::take(&mut self.uncommitted).into_values().flatten() {
+            cluster.topics.append(record);
+        }
         for (partition, offset) in offsets {
             let time = self.task.partition_time(&partition.0);
             self.committed.insert(partition, (offset as usize, time));
@@ -167,7 +157,7 @@ impl Worker {
         Ok(())
     }
 
-    fn send(&mut self, records: Vec<ProducerRecord>, cluster: &mut Cluster) {
+    fn send(&mut self, records: Vec<ProducerRecord>, cluster: &Cluster) {
         for record in records {
             let count = cluster.partition_counts[&record.topic];
             let hashed = record.partition_by.as_ref().or(record.key.as_ref());
@@ -179,21 +169,9 @@ impl Worker {
             let ProducerRecord { topic, key, value, timestamp, headers, .. } = record;
             let timestamp = timestamp.unwrap_or(cluster.now);
             assert!(timestamp >= 0, "a producer rejects the timestamp {timestamp} for {topic}");
-            let queue = self.unacknowledged.entry((topic.clone(), partition)).or_default();
+            let queue = self.uncommitted.entry((topic.clone(), partition)).or_default();
             queue.push(InputRecord { topic, partition, offset: 0, timestamp, key, value, headers });
         }
-        if cluster.guarantee == Guarantee::AtLeastOnce {
-            let prefix = |count| cluster.rng.below(count as u64 + 1) as usize;
-            self.acknowledge(&mut cluster.topics, prefix);
-        }
-    }
-
-    /// Writes the first `prefix(count)` of each partition's `count` unacknowledged records.
-    fn acknowledge(&mut self, topics: &mut Topics, prefix: impl Fn(usize) -> usize) {
-        self.unacknowledged.retain(|_, records| {
-            records.drain(..prefix(records.len())).for_each(|record| topics.append(record));
-            !records.is_empty()
-        });
     }
 
     /// Returns the keys and values that remain in the task's changelogs.
@@ -204,7 +182,7 @@ impl Worker {
     }
 
     pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
-        self.unacknowledged.clear();
+        self.uncommitted.clear();
         self.positions.clear();
         self.task = new_task(self.id, &self.topology, &self.config, cluster)?;
         for (store, changelog) in &self.partitions.changelogs {

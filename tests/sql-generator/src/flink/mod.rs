@@ -87,26 +87,24 @@ fn expected_rows_equal_flinks() {
     assert!(uses.values().all(|count| *count >= USES_MIN), "a construct was compared too rarely");
 }
 
-/// Generates a case without `ORDER BY` and `LIMIT`. Its one-time result has ksqlDB's rules, like the
-/// continuous results that Flink checks.
+/// Generates a case without `LIMIT`. Its one-time result comes from the same text for SQLite as its
+/// continuous results.
 fn case(seed: u64) -> Case {
     let mut case = Case::timed(seed, Registry::Available);
     if case.query.uses(&[Construct::Limit]) {
         case.query.order_by.clear();
     }
-    let oracle = Oracle::new(&case.query, &case.records).expect("the input is the same");
-    case.expected.one_time = oracle.final_rows();
+    case.expected.one_time = Oracle::new(&case.query, &case.records).final_rows();
     case
 }
 
 fn reason_to_omit(case: &Case) -> Option<&'static str> {
     let query = &case.query;
-    if query.reads_tables() || query.uses(&[Construct::SubqueryLookup, Construct::StreamTestsTable])
-    {
+    if query.reads_tables() {
         Some("it reads a table, whose later changes Flink would also join")
-    } else if query.window.is_some() || query.uses(&[Construct::Within]) {
-        Some("it has ksqlDB's WINDOW or WITHIN clause")
-    } else if !query.is_timed() || case.expected.one_time.is_empty() {
+    } else if query.uses(&[Construct::Within]) {
+        Some("it has ksqlDB's WITHIN clause")
+    } else if !query.is_final() || case.expected.one_time.is_empty() {
         Some("it has no watermark or no rows")
     } else {
         known_difference(query)

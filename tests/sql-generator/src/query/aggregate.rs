@@ -1,12 +1,11 @@
-//! Aggregates, with and without ksqlDB's `WINDOW` clause.
+//! Aggregates.
 
 use super::select::into_query;
 use super::{Generator, Relation, Shape};
 use crate::construct::Construct;
-use crate::dialect::{clause, each, either, list, wrap_for_flink};
+use crate::dialect::{clause, each, wrap_for_flink};
 use crate::expression::{Column, Expressions};
-use crate::random::Choices;
-use crate::source::{Kind, Window};
+use crate::source::Kind;
 use crate::value::Type;
 
 /// A call to an aggregate function.
@@ -43,89 +42,15 @@ impl Generator<'_> {
         let input = self.joined_inputs(depth, self.any_shape())?;
         let mut input = self.filter_or_test(depth, input)?;
         let groups = self.different_expressions(&input.columns, self.rng.pick(&[0, 1, 1, 1, 2, 2]));
-        if !input.gives_table(&groups) {
-            return None;
-        }
         if groups.is_empty() {
             self.uses(Construct::GlobalAggregate);
             input.estimated_rows = 1;
         }
-        Some(into_query("SELECT", self.group(input, &groups, "", shape)))
+        Some(into_query("SELECT", self.group(input, &groups, shape)))
     }
 
-    pub(super) fn windowed_aggregate(&mut self, depth: u32, window: Window) -> Option<Relation> {
-        let mut output = match window {
-            Window::Time => self.time_windows(depth)?,
-            Window::Session => self.sessions(depth)?,
-        };
-        output.keeps_keys &= window == Window::Time;
-        Some(into_query("SELECT", output))
-    }
-
-    /// SQLite repeats each row for each window that contains it.
-    fn time_windows(&mut self, depth: u32) -> Option<Relation> {
-        let mut input = self.joined_inputs(depth, Shape::Stream)?;
-        let advance = self.rng.pick(&[500, 2000, 5000]);
-        let size = advance * self.rng.pick(&[2, 2, 3, 6]) / 2;
-        let window = if size == advance {
-            self.uses(Construct::TumblingWindow);
-            format!("TUMBLING (SIZE {size} MILLISECONDS")
-        } else {
-            self.uses(Construct::HoppingWindow);
-            format!("HOPPING (SIZE {size} MILLISECONDS, ADVANCE BY {advance} MILLISECONDS")
-        };
-        let grace = if self.timing.is_some() {
-            // A grace period would replace the watermark delay.
-            ""
-        } else if self.sometimes_uses(3, Construct::ZeroGracePeriod) {
-            ", RETENTION 1 DAY, GRACE PERIOD 0 SECONDS"
-        } else {
-            self.rng.pick(&["", ", GRACE PERIOD 1 HOUR"])
-        };
-        let time = format!("{}.ROWTIME", input.alias);
-        let start = format!("({time} / {advance} - HOPS.column1) * {advance}");
-        let end = format!("{start} + {size}");
-        input.text += &either(
-            &format!(" WINDOW {window}{grace})"),
-            &format!(" JOIN (VALUES (0), (1), (2)) HOPS ON {time} < {end}"),
-        );
-        let input = self.filter(input);
-        let groups = self.different_expressions(&input.columns, 1 + self.rng.index(2));
-        let mut output = self.group(input, &groups, &format!(", {start}"), Shape::KeyedTable);
-        output.columns.extend(bounds(&start, &end));
-        Some(output)
-    }
-
-    /// SQLite numbers a group's sessions by counting the gaps before each row.
-    fn sessions(&mut self, depth: u32) -> Option<Relation> {
-        self.uses(Construct::SessionWindow);
-        let mut input = self.single_input(depth, Shape::Stream)?;
-        let gap = self.rng.pick(&[300, 1000, 3000]);
-        input.text += &either(&format!(" WINDOW SESSION ({gap} MILLISECONDS)"), "");
-        let mut input = self.filter(input);
-        let groups = self.different_expressions(&input.columns, 1 + self.rng.index(2));
-        let partition = list(groups.iter().map(|group| group.text.clone()));
-        let over = format!("OVER (PARTITION BY {partition} ORDER BY ROWTIME)");
-        let Relation { text, alias, .. } = &input;
-        let numbered = format!(
-            "(SELECT *, TOTAL(IS_FIRST) {over} AS SESSION FROM (SELECT *, \
-             ROWTIME - LAG(ROWTIME) {over} > {gap} AS IS_FIRST FROM {text}) {alias}) {alias}"
-        );
-        let bounds = bounds(&format!("MIN({alias}.ROWTIME)"), &format!("MAX({alias}.ROWTIME)"));
-        input.text = either(text, &numbered);
-        let mut output = self.group(input, &groups, ", SESSION", Shape::KeyedTable);
-        output.columns.extend(bounds);
-        Some(output)
-    }
-
-    /// Chooses the select list and appends `GROUP BY` and `HAVING`. SQLite also groups by `window`.
-    pub(super) fn group(
-        &mut self,
-        input: Relation,
-        groups: &[Column],
-        window: &str,
-        shape: Shape,
-    ) -> Relation {
+    /// Chooses the select list and appends `GROUP BY` and `HAVING`.
+    pub(super) fn group(&mut self, input: Relation, groups: &[Column], shape: Shape) -> Relation {
         let mut scope = groups.to_vec();
         for _ in 0..=self.rng.below(4) {
             scope.push(self.call(&input.columns).column());
@@ -134,7 +59,6 @@ impl Generator<'_> {
             kind: Kind::Table,
             columns: scope.clone(),
             key: Some((0..groups.len()).collect()),
-            keeps_keys: input.kind == Kind::Stream,
             ..input
         };
         let mut output = self.choose_columns(grouped, shape);
@@ -149,11 +73,9 @@ impl Generator<'_> {
             }
         });
         output.text += &clause("GROUP BY", items);
-        output.text += &either("", window);
         if self.sometimes_uses(4, Construct::Having) {
             output.text += " HAVING ";
             output.text += &Expressions::new(self.rng, &scope).condition();
-            output.keeps_keys = false;
         }
         // Only the calls that the query contains count as uses.
         let texts = output.columns.iter().map(|column| &column.text).chain([&output.text]);
@@ -168,7 +90,7 @@ impl Generator<'_> {
         output
     }
 
-    pub(super) fn call(&mut self, scope: &[Column]) -> Call {
+    pub(super) fn call(&self, scope: &[Column]) -> Call {
         let expressions = Expressions::new(self.rng, scope);
         let argument = expressions.any();
         let is_summable = argument.kind.has_arithmetic() || argument.kind == Type::Decimal;
@@ -188,22 +110,12 @@ impl Generator<'_> {
             kind,
             is_widened: kind.is_integer() && (name == "SUM" || argument.is_widened),
         };
-        call.is_distinct |= !self.may_count_rows() && !call.is_extreme();
         if !call.is_distinct && name == "COUNT" && self.rng.one_in(2) {
             "*".clone_into(&mut call.argument);
         }
         if self.rng.one_in(5) {
             call.filter = format!(" FILTER (WHERE {})", expressions.condition());
         }
-        if self.timing.is_some() && !call.is_distinct && !call.is_extreme() {
-            self.uses(Construct::CountedRows);
-        }
         call
     }
-}
-
-/// Returns the columns for a window's bounds, given their expressions for SQLite.
-fn bounds(start: &str, end: &str) -> [Column; 2] {
-    [either("WINDOWSTART", start), either("WINDOWEND", end)]
-        .map(|text| Column::new(text, Type::Bigint))
 }

@@ -4,7 +4,7 @@ use std::mem;
 
 use super::{Generator, Relation, Shape, column_name, with_clause};
 use crate::construct::Construct;
-use crate::dialect::either;
+use crate::dialect::{either, only_in_view};
 use crate::expression::{Column, Expressions, Time};
 use crate::oracle::FOREVER;
 use crate::random::Choices;
@@ -103,11 +103,11 @@ impl Generator<'_> {
             column.text = format!("{alias}.{}", column_name(index));
         }
         let text = format!("{text}{}{alias}", self.rng.pick(&[" ", " AS "]));
-        Relation { text, alias, keeps_keys: false, ..query }
+        Relation { text, alias, ..query }
     }
 
     fn source(&mut self, kind: Kind) -> Relation {
-        let is_timed = kind == Kind::Stream && self.timing.is_some();
+        let is_stream = kind == Kind::Stream;
         let existing = (0..self.sources.len()).filter(|index| self.sources[*index].kind == kind);
         let odds = if self.sources.len() < 3 { 3 } else { 1 };
         let index = match self.rng.choose(existing) {
@@ -115,8 +115,8 @@ impl Generator<'_> {
             _ => {
                 let name = format!("{}_{}{}", self.prefix, kind.name(), self.sources.len());
                 let mut source = Source::new(self.rng, name, kind, self.registry);
-                if is_timed {
-                    source.add_event_time(self.rng);
+                if let Some(timing) = self.timing.filter(|_| is_stream) {
+                    source.add_event_time(self.rng, timing.delay_ms);
                 }
                 self.sources.push(source);
                 self.sources.len() - 1
@@ -128,16 +128,16 @@ impl Generator<'_> {
         let alias = self.new_name("R");
         let source = &self.sources[index];
         let mut columns = source.columns();
-        if kind == Kind::Stream && self.rng.one_in(3) || is_timed && !source.has_time_column {
+        if is_stream && (!source.has_time_column || self.rng.one_in(3)) {
             columns.push(("ROWTIME", Type::Bigint));
         }
         let key_width = source.key_width();
-        let columns = columns.into_iter().enumerate().map(|(index, (name, column_type))| {
-            let is_time = is_timed && ["ROWTIME", TIME_COLUMN].contains(&name);
+        let columns = columns.into_iter().map(|(name, column_type)| {
+            let is_time = is_stream && ["ROWTIME", TIME_COLUMN].contains(&name);
             Column {
                 text: format!("{alias}.{name}"),
                 kind: column_type,
-                is_nullable: !is_time && (kind == Kind::Stream || index >= key_width),
+                is_padded: false,
                 is_widened: false,
                 time: is_time.then_some(Time::Source),
             }
@@ -150,33 +150,39 @@ impl Generator<'_> {
             alias,
             source: Some(index),
             estimated_rows: source.record_count,
-            reads_streams: kind == Kind::Stream,
-            passes_late_rows: kind == Kind::Stream,
-            keeps_keys: false,
+            reads_streams: is_stream,
+            passes_late_rows: is_stream,
         }
     }
 
     /// Joins a stream with a table.
     pub(super) fn lookup(&mut self, depth: u32, left: Relation) -> Option<Relation> {
-        let (right, as_of) = self.table_as_of(depth, &left)?;
+        let mut right = self.table_without_streams(depth)?;
         let right_key = right.key.clone().filter(|key| !key.is_empty())?;
-        let key = self.counterparts(&right, &right_key, &left)?;
-        let equalities = Equalities { left: key.clone(), right: right_key };
+        let left_key = self.counterparts(&right, &right_key, &left)?;
+        let equalities = Equalities { left: left_key, right: right_key };
         let kind = self.rng.pick(&[Construct::InnerJoin, Construct::LeftJoin]);
+        if !self.streams_only_grow() {
+            self.uses(Construct::StreamJoinsTable);
+            return Some(self.join(kind, left, right, &equalities));
+        }
+        let as_of = self.add_system_time(&left, &mut right)?;
         let mut joined = self.join(kind, left, right, &equalities);
         joined.text += &as_of;
-        Some(Relation { key: Some(key), ..joined })
+        Some(joined)
     }
 
-    /// Generates a table, and the term with which SQLite reads its version at a stream row's time.
-    pub(super) fn table_as_of(
-        &mut self,
-        depth: u32,
-        stream: &Relation,
-    ) -> Option<(Relation, String)> {
+    pub(super) fn table_without_streams(&mut self, depth: u32) -> Option<Relation> {
         let allowed_streams = mem::replace(&mut self.allows_streams, false);
-        let mut right = self.input(self.rng.pick(&[0, depth]), Shape::KeyedTable)?;
+        let table = self.input(self.rng.pick(&[0, depth]), Shape::KeyedTable);
         self.allows_streams = allowed_streams;
+        table
+    }
+
+    /// Adds `FOR SYSTEM_TIME` to a table. Returns the term with which SQLite reads the table's
+    /// version at a stream row's time.
+    fn add_system_time(&mut self, stream: &Relation, right: &mut Relation) -> Option<String> {
+        let clause = only_in_view(&format!(" FOR SYSTEM_TIME AS OF {}", self.joined_time(stream)?));
         if !self.keeps_timestamps() {
             self.uses(Construct::UntimedLookup);
         }
@@ -190,11 +196,10 @@ impl Generator<'_> {
             right.alias.clone()
         };
         let alias = &right.alias;
-        right.text = either(&right.text, &format!("{name}_VERSIONS {alias}"));
+        right.text = either(&(right.text.clone() + &clause), &format!("{name}_VERSIONS {alias}"));
         // An outer join of streams can pad the time. The table then has only one version.
         let time = format!("IFNULL({}.ROWTIME, {FOREVER})", stream.alias);
-        let as_of = either("", &format!(" AND {time} BETWEEN {alias}.SINCE AND {alias}.UNTIL"));
-        Some((right, as_of))
+        Some(either("", &format!(" AND {time} BETWEEN {alias}.SINCE AND {alias}.UNTIL")))
     }
 
     fn table_join(&mut self, depth: u32, left: Relation) -> Option<Relation> {
@@ -206,20 +211,14 @@ impl Generator<'_> {
         let right_key = right.key.clone()?;
         let equates_left_key = left_key.iter().all(|index| equalities.left.contains(index));
         let equates_right_key = right_key.iter().all(|index| equalities.right.contains(index));
-        // If both keys can be NULL, an unmatched left row and an unmatched right row can have the
-        // same key in the result of a full join.
-        let allows_full = left_key.iter().any(|index| !left.columns[*index].is_nullable)
-            || right_key.iter().any(|index| !right.columns[*index].is_nullable);
-        let kind = if allows_full && self.rng.one_in(4) {
-            FullJoin
-        } else {
-            self.rng.pick(&[InnerJoin, LeftJoin, RightJoin])
-        };
+        let kind = self.rng.pick(&[InnerJoin, LeftJoin, RightJoin, FullJoin]);
         let right_key = right_key.iter().map(|index| left.columns.len() + index).collect();
         let key = match kind {
-            InnerJoin | LeftJoin if equates_right_key => left_key,
-            InnerJoin | RightJoin if equates_left_key => right_key,
-            _ => [left_key, right_key].concat(),
+            InnerJoin | LeftJoin if equates_right_key => Some(left_key),
+            InnerJoin | RightJoin if equates_left_key => Some(right_key),
+            // An unmatched row of each side can have a key that is all NULL.
+            FullJoin => None,
+            _ => Some([left_key, right_key].concat()),
         };
         let mut estimated_rows = left.estimated_rows + right.estimated_rows;
         if !equates_left_key && !equates_right_key {
@@ -227,7 +226,7 @@ impl Generator<'_> {
             estimated_rows += left.estimated_rows * right.estimated_rows / 8;
         }
         let joined = self.join(kind, left, right, &equalities);
-        let joined = Relation { key: Some(key), estimated_rows, ..joined };
+        let joined = Relation { key, estimated_rows, ..joined };
         (estimated_rows <= JOINED_ROWS_MAX).then_some(joined)
     }
 
@@ -266,7 +265,7 @@ impl Generator<'_> {
         Some(chosen)
     }
 
-    /// Writes a join. The caller sets its key.
+    /// Writes a join. The caller sets the key of a table.
     pub(super) fn join(
         &mut self,
         kind: Construct,
@@ -285,7 +284,7 @@ impl Generator<'_> {
             _ => (["JOIN", "INNER JOIN"], 0..0),
         };
         for column in &mut columns[padded] {
-            column.is_nullable = true;
+            column.is_padded = true;
         }
         let keyword = self.rng.pick(&keywords);
         Relation {

@@ -1,4 +1,6 @@
-//! Generates a query, and predicts the kind, columns and key of its result.
+//! Generates a query, and predicts the columns of its result.
+//!
+//! It also follows the keys of tables, because `FOR SYSTEM_TIME` must equate a whole key.
 //!
 //! A function returns `None` if its random choices do not lead to a valid query. The caller then
 //! starts over with a new generator.
@@ -26,30 +28,23 @@ use crate::construct::Construct;
 use crate::dialect::{clause, either, list};
 use crate::expression::Column;
 use crate::random::Choices;
-use crate::source::{Kind, Source, Window};
+use crate::source::{Kind, Source};
 use crate::timeline::Timing;
-use crate::value::{Row, Type, Value};
+use crate::value::Type;
 pub(crate) use relational::{Input, view_query};
 
 /// A query and the shape of its result.
 #[derive(Clone)]
 pub struct Query {
     pub sources: Vec<Source>,
-    pub kind: Kind,
-    /// The selected columns. With a window, the last two are its bounds.
     pub columns: Vec<(String, Type)>,
-    /// Ascending indexes of the key columns, without window bounds.
-    pub key: Vec<usize>,
-    pub window: Option<Window>,
     pub(crate) template: String,
-    /// The `PARTITION BY` clause of a persistent query.
+    /// The `PARTITION BY` clause of the materialized view.
     pub(crate) partition_by: String,
     /// The `ORDER BY`, `LIMIT` and `OFFSET` clauses of a one-time query.
     pub(crate) order_by: String,
     /// The alias and the text of each subquery that a stream is joined with.
     pub(crate) looked_up: Vec<(String, String)>,
-    /// If repeated stream rows cannot remove a key from this table, the columns that are counts.
-    pub(crate) counts: Option<Vec<usize>>,
     pub(crate) constructs: BTreeSet<Construct>,
     /// `None` unless this is a query with event time.
     pub(crate) timing: Option<Timing>,
@@ -59,16 +54,11 @@ impl Query {
     pub(crate) fn new(rng: &SimRng, prefix: &str, registry: Registry) -> Option<Self> {
         let mut generator = Generator::new(rng, prefix, registry);
         let depth = rng.pick(&[0, 1, 1, 2, 2, 3]);
-        let mut window = None;
-        let select = match rng.below(8) {
-            0..3 if generator.allows_streams => generator.select(depth, Shape::Stream)?,
-            3 if generator.allows_streams => {
-                let kind = *window.insert(rng.pick(&[Window::Time, Window::Time, Window::Session]));
-                generator.windowed_aggregate(depth, kind)?
-            }
-            _ => generator.select(depth, Shape::KeyedTable)?,
-        };
-        generator.finish(select, window)
+        let has_stream = generator.allows_streams && rng.one_in(2);
+        let shape = if has_stream { Shape::Stream } else { generator.any_table() };
+        let select = generator.select(depth, shape)?;
+        // Only a projection or a filter of a source has no construct.
+        (!generator.constructs.is_empty()).then(|| generator.finish(&select))
     }
 
     /// Returns true if the query has any of these constructs.
@@ -84,20 +74,6 @@ impl Query {
     pub(crate) fn reads_tables(&self) -> bool {
         self.sources.iter().any(|source| source.kind == Kind::Table)
     }
-
-    /// Returns true for a table's row whose only key column is NULL.
-    pub(crate) fn is_skipped(&self, row: &Row) -> bool {
-        self.kind == Kind::Table && matches!(self.key[..], [key] if row[key] == Value::Null)
-    }
-
-    /// Returns the values that identify a table's row: the key and any window bounds.
-    pub fn identity(&self, row: &Row) -> Row {
-        let mut values: Row = self.key.iter().map(|index| row[*index].clone()).collect();
-        if self.window.is_some() {
-            values.extend_from_slice(&row[row.len() - 2..]);
-        }
-        values
-    }
 }
 
 /// The required kind of a relation.
@@ -105,7 +81,7 @@ impl Query {
 enum Shape {
     Stream,
     KeyedTable,
-    /// A table that may lack a key, as the input of an aggregate, `DISTINCT` or `ROW_NUMBER`.
+    /// A table that may lack a key, as the result or the input of an aggregate, `DISTINCT` or `ROW_NUMBER`.
     Table,
 }
 
@@ -116,6 +92,7 @@ struct Relation {
     kind: Kind,
     /// A query's selected expressions, or references to the columns of a `FROM` clause.
     columns: Vec<Column>,
+    /// The columns that identify the rows of a table.
     key: Option<Vec<usize>>,
     /// In a `FROM` clause, the alias of the first input.
     alias: String,
@@ -125,8 +102,6 @@ struct Relation {
     reads_streams: bool,
     /// Whether a stream's row can affect the relation however late it is.
     passes_late_rows: bool,
-    /// Whether this is a table from which further stream rows never remove a key.
-    keeps_keys: bool,
 }
 
 impl Relation {
@@ -140,12 +115,6 @@ impl Relation {
         for column in &mut self.columns {
             column.text = column.text.replace(&qualifier, &either("", &qualifier));
         }
-    }
-
-    /// Returns false if grouping or partitioning by `columns` may give a stream of closed windows.
-    fn gives_table<'c>(&self, columns: impl IntoIterator<Item = &'c Column>) -> bool {
-        let times = columns.into_iter().filter(|column| column.kind == Type::Timestamp);
-        self.kind == Kind::Table || times.count() < 2
     }
 
     fn has_shape(&self, shape: Shape) -> bool {
@@ -192,31 +161,20 @@ impl<'a> Generator<'a> {
     }
 
     /// Completes the outermost `SELECT`.
-    fn finish(mut self, mut select: Relation, window: Option<Window>) -> Option<Query> {
-        if !self.constructs.iter().any(|construct| construct.is_only_standard()) {
-            return None;
-        }
-        let partition_by = self.partition_by(&mut select);
+    fn finish(mut self, select: &Relation) -> Query {
+        let partition_by = self.partition_by(select);
         let order_by = self.order_by(select.columns.len());
-        let mut key = select.key.clone().unwrap_or_default();
-        key.sort_unstable();
-        let is_count = |index: &usize| select.columns[*index].text.starts_with("COUNT(");
-        let counts = (0..select.columns.len()).filter(is_count).collect();
         let columns = select.columns.iter().enumerate();
-        Some(Query {
-            kind: select.kind,
+        Query {
             columns: columns.map(|(index, column)| (column_name(index), column.kind)).collect(),
-            key,
-            window,
             template: with_clause(&self.named) + &select.text,
             partition_by,
             order_by,
-            counts: select.keeps_keys.then_some(counts),
             sources: self.sources,
             looked_up: self.looked_up,
             constructs: self.constructs,
             timing: self.timing,
-        })
+        }
     }
 
     fn uses(&mut self, construct: Construct) {
@@ -241,8 +199,19 @@ impl<'a> Generator<'a> {
         if self.allows_streams && self.rng.one_in(2) { Shape::Stream } else { Shape::Table }
     }
 
-    fn partition_by(&mut self, select: &mut Relation) -> String {
+    fn any_table(&self) -> Shape {
+        self.rng.pick(&[Shape::KeyedTable, Shape::Table])
+    }
+
+    /// Returns true if the rows of every stream are only added. Its joins with tables then have
+    /// `FOR SYSTEM_TIME`. Otherwise, the view follows all changes, and so equals its `SELECT`.
+    fn streams_only_grow(&self) -> bool {
+        self.timing.is_none() || self.constructs.contains(&Construct::EmitFinal)
+    }
+
+    fn partition_by(&mut self, select: &Relation) -> String {
         if select.kind == Kind::Table
+            || !self.streams_only_grow()
             || self.constructs.contains(&Construct::StreamUnion)
             || self.has_operators()
                 && [" GROUP BY ", " OVER ("].iter().any(|text| select.text.contains(text))
@@ -250,8 +219,7 @@ impl<'a> Generator<'a> {
         {
             return String::new();
         }
-        let key =
-            select.key.insert(self.rng.sample(0..select.columns.len(), 1 + self.rng.index(2)));
+        let key = self.rng.sample(0..select.columns.len(), 1 + self.rng.index(2));
         clause("PARTITION BY", key.iter().map(|index| select.columns[*index].text.clone()))
     }
 

@@ -10,16 +10,16 @@ use crate::expression::{Column, Expressions, Time};
 use crate::random::Choices;
 
 impl Generator<'_> {
-    pub(super) fn first_row(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+    pub(super) fn first_row(&mut self, depth: u32) -> Option<Relation> {
         let (input, order) = self.ordered_input(depth, Construct::FirstRow, true)?;
         let input = self.choose_columns(input, Shape::KeyedTable);
         let partition = input.key.clone()?;
         let ranked = self.numbered(input, &partition, &order);
-        Some(into_query("SELECT", self.choose_columns(self.keep_first(ranked, 1), shape)))
+        Some(into_query("SELECT", self.choose_columns(self.keep_first(ranked, 1), Shape::Stream)))
     }
 
     pub(super) fn over(&mut self, depth: u32) -> Option<Relation> {
-        let counts_rows = self.may_count_rows() && self.sometimes_uses(2, Construct::CountedRows);
+        let counts_rows = self.rng.one_in(2);
         let (mut input, order) = self.ordered_input(depth, Construct::Over, counts_rows)?;
         let partition = input.key.iter().flatten().map(|index| input.columns[*index].text.clone());
         let window = clause("PARTITION BY", partition) + &order;

@@ -17,9 +17,6 @@ impl Generator<'_> {
         let table_key = input.key.clone().filter(|_| input.kind == Kind::Table);
         let width = input.columns.len();
         let partition = self.rng.sample(0..width, self.rng.pick(&[0, 1, 1, 1, 2]));
-        if !input.gives_table(partition.iter().map(|index| &input.columns[*index])) {
-            return None;
-        }
         let order = self.rank_order(&input, table_key.clone());
         let ranked = self.numbered(Relation { kind: Kind::Table, ..input }, &partition, &order);
         let limit = self.rng.pick(&[1, 1, 1, 2, 2, 3, 5, 40]);
@@ -47,7 +44,7 @@ impl Generator<'_> {
         let partition = partition.iter().map(|index| input.columns[*index].text.clone());
         let over = clause("PARTITION BY", partition) + order;
         let number = format!("ROW_NUMBER() OVER ({})", over.trim_start());
-        input.columns.push(Column { is_nullable: false, ..Column::new(number, Type::Bigint) });
+        input.columns.push(Column::new(number, Type::Bigint));
         self.parenthesized(into_query("SELECT", input))
     }
 
@@ -83,12 +80,8 @@ impl Generator<'_> {
             order.extend(identity);
         }
         let items = order.iter().map(|index| {
-            let Column { text, kind, .. } = &input.columns[*index];
-            // Keeping a stream's first row by time is a different construct.
-            let may_be_time =
-                input.kind == Kind::Stream && matches!(kind, Type::Bigint | Type::Timestamp);
-            let is_descending = may_be_time && order.len() == 1 || self.rng.one_in(2);
-            format!("{text}{}", if is_descending { " DESC" } else { self.rng.pick(&["", " ASC"]) })
+            let direction = if self.rng.one_in(2) { " DESC" } else { self.rng.pick(&["", " ASC"]) };
+            format!("{}{direction}", input.columns[*index].text)
         });
         clause("ORDER BY", items) + &tie_breaker
     }

@@ -1,5 +1,4 @@
-//! The queries of views. Unlike continuous ksqlDB statements, they need no keys, and treat streams
-//! and tables alike.
+//! The queries of a pipeline's views. They need no keys, and treat streams and tables alike.
 
 use ottla_sim_support::SimRng;
 
@@ -49,7 +48,7 @@ impl Relational<'_> {
             0..4 => {
                 let count = self.rng.pick(&[0, 1, 1, 1, 2, 2]);
                 let groups = self.generator.different_expressions(&input.columns, count);
-                into_query("SELECT", self.generator.group(input, &groups, "", Shape::Table))
+                into_query("SELECT", self.generator.group(input, &groups, Shape::Table))
             }
             4 => into_query("SELECT DISTINCT", self.generator.choose_columns(input, Shape::Table)),
             5 | 6 => self.top_rows(input),
@@ -188,7 +187,6 @@ impl Relational<'_> {
             estimated_rows,
             reads_streams: false,
             passes_late_rows: true,
-            keeps_keys: false,
         })
     }
 

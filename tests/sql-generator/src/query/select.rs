@@ -40,12 +40,8 @@ impl Generator<'_> {
         let input = self.joined_inputs(depth, self.any_shape())?;
         let input = self.filter_or_test(depth, input)?;
         let columns = self.different_expressions(&input.columns, 1 + self.rng.index(3));
-        if !input.gives_table(&columns) {
-            return None;
-        }
         let key = Some((0..columns.len()).collect());
-        let keeps_keys = input.kind == Kind::Stream;
-        let output = Relation { kind: Kind::Table, columns, key, keeps_keys, ..input };
+        let output = Relation { kind: Kind::Table, columns, key, ..input };
         Some(into_query("SELECT DISTINCT", output))
     }
 
@@ -76,7 +72,6 @@ impl Generator<'_> {
             column.is_widened |= other.is_widened;
             columns.push(other);
             column.kind = column.kind.max(kind);
-            column.is_nullable = true;
         }
         let branch = into_query("SELECT", Relation { columns, ..input });
         let [first, second] = self.rng.pick(&[[&union, &branch], [&branch, &union]]);
@@ -116,7 +111,7 @@ impl Generator<'_> {
                 push_if_new(&mut columns, input.columns[*index].clone());
             }
         }
-        if self.timing.is_some() && !self.rng.one_in(8) {
+        if input.columns.iter().any(|column| column.time.is_some()) && !self.rng.one_in(8) {
             for column in input.columns.iter().filter(|column| column.time.is_some()) {
                 push_if_new(&mut columns, column.clone());
             }
@@ -131,7 +126,7 @@ impl Generator<'_> {
 }
 
 /// Returns the index of each of the `columns` in a select list, if all of them are selected.
-pub(super) fn positions<'c>(
+fn positions<'c>(
     columns: impl IntoIterator<Item = &'c Column>,
     selected: &[Column],
 ) -> Option<Vec<usize>> {

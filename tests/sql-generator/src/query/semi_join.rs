@@ -33,12 +33,12 @@ impl Generator<'_> {
             column.text = column.text.replace(&either("", &qualifier), &qualifier);
         }
         let is_negated = self.rng.one_in(2);
-        let (inner, as_of) = if outer.kind == Kind::Table {
+        let inner = if outer.kind == Kind::Table {
             self.uses(Construct::TableTestsTable);
             let inner = self.single_input(depth, Shape::KeyedTable)?;
             input.reads_streams |= inner.reads_streams;
             input.passes_late_rows |= inner.passes_late_rows;
-            (inner, String::new())
+            inner
         } else if let Some(time) = self.time_column(&outer).filter(|_| !self.rng.one_in(3)) {
             let inner = self.single_input(depth, Shape::Stream)?;
             self.add_operator(Construct::StreamTestsStream, input);
@@ -51,12 +51,12 @@ impl Generator<'_> {
             return Some(term);
         } else {
             self.uses(Construct::StreamTestsTable);
-            self.table_as_of(depth, &outer)?
+            self.table_without_streams(depth)?
         };
         if self.rng.one_in(2) {
-            self.exists(&outer, &inner, &as_of, is_negated)
+            self.exists(&outer, &inner, "", is_negated)
         } else {
-            self.contains(input, &inner, &as_of, is_negated)
+            self.contains(input, &inner, is_negated)
         }
     }
 
@@ -79,13 +79,7 @@ impl Generator<'_> {
         ))
     }
 
-    fn contains(
-        &mut self,
-        outer: &Relation,
-        inner: &Relation,
-        as_of: &str,
-        is_negated: bool,
-    ) -> Option<String> {
+    fn contains(&mut self, outer: &Relation, inner: &Relation, is_negated: bool) -> Option<String> {
         self.uses(if is_negated { Construct::NotIn } else { Construct::In });
         let equalities = self.plain_equalities(outer, inner)?;
         let value = Expressions::new(self.rng, &outer.columns[equalities.left[0]..][..1]).any();
@@ -93,23 +87,21 @@ impl Generator<'_> {
         let is_source_key =
             inner.source.is_some() && inner.key.as_deref() == Some(&equalities.right[..1]);
         let mut terms = Vec::new();
-        if is_negated && !is_source_key {
+        // With `EMIT FINAL`, `NOT IN` needs a column that cannot be NULL.
+        if is_negated && !is_source_key && self.streams_only_grow() {
             terms.push(format!("{} IS NOT NULL", column.text));
         }
         if self.rng.one_in(3) {
             terms.push(Expressions::new(self.rng, &inner.columns).condition());
         }
         let filter = if terms.is_empty() {
-            either("", " WHERE 1")
+            String::new()
         } else {
             format!(" WHERE {}", terms.join(" AND "))
         };
         let keyword = if is_negated { "NOT IN" } else { "IN" };
         value.kind.is_comparable_to(column.kind).then(|| {
-            format!(
-                "{} {keyword} (SELECT {} FROM {}{filter}{as_of})",
-                value.text, column.text, inner.text
-            )
+            format!("{} {keyword} (SELECT {} FROM {}{filter})", value.text, column.text, inner.text)
         })
     }
 }

@@ -71,12 +71,11 @@ impl Generator<'_> {
     ) -> Option<Relation> {
         let pairs = left.estimated_rows * right.estimated_rows / 12;
         let estimated_rows = left.estimated_rows + right.estimated_rows + pairs;
-        let key = matches!(kind, InnerJoin | LeftJoin).then(|| equalities.left.clone());
         let mut joined = self.join(kind, left, right, equalities);
         for column in &mut joined.columns {
             column.time = column.is_event_time().then_some(Time::Repeated);
         }
-        (estimated_rows <= JOINED_ROWS_MAX).then_some(Relation { key, estimated_rows, ..joined })
+        (estimated_rows <= JOINED_ROWS_MAX).then_some(Relation { estimated_rows, ..joined })
     }
 
     /// Chooses a time column, which may be padded.

@@ -1,7 +1,8 @@
 //! Queries with event time, and what their constructs share.
 //!
 //! For SQLite, each operator that waits for the watermark leaves out the results that are not final
-//! at `CLOCK.WATERMARK`. The same text thus gives the result at any watermark.
+//! at `CLOCK.WATERMARK`. The same text thus gives the result at any watermark. A view without
+//! `EMIT FINAL` waits for nothing, as if its watermark were infinite.
 
 use ottla_sim_support::SimRng;
 
@@ -12,7 +13,6 @@ use crate::construct::Construct;
 use crate::dialect::{each, either};
 use crate::expression::{Column, Time};
 use crate::random::Choices;
-use crate::source::{Kind, Window};
 use crate::timeline::{END_MS, Timing};
 
 pub(super) const WATERMARK: &str = "(SELECT WATERMARK FROM CLOCK)";
@@ -20,7 +20,7 @@ pub(super) const WATERMARK: &str = "(SELECT WATERMARK FROM CLOCK)";
 const OPERATORS_MAX: usize = 5;
 
 impl Query {
-    /// Generates a query that uses the watermark, `IN` or `EXISTS`.
+    /// Generates a query that has event time, `IN` or `EXISTS`.
     pub(crate) fn timed(rng: &SimRng, prefix: &str, registry: Registry) -> Option<Self> {
         let mut generator = Generator::new(rng, prefix, registry);
         generator.allows_streams = !rng.one_in(12);
@@ -31,26 +31,25 @@ impl Query {
             drops_late_rows: false,
         });
         generator.sometimes_uses(3, Construct::FilteredClosingRecords);
-        generator.sometimes_uses(3, Construct::OnlyDistinctValues);
         let depth = rng.pick(&[0, 1, 1, 1, 2, 2]);
-        let mut window = None;
-        let select = match rng.below(14) {
-            0..8 if generator.allows_streams => generator.select(depth, Shape::Stream)?,
-            8 if generator.allows_streams => generator.stream_as_table(depth)?,
-            9 | 10 if generator.allows_streams => {
-                let kind = *window.insert(rng.pick(&[Window::Time, Window::Session]));
-                generator
-                    .windowed_aggregate(depth, kind)
-                    .filter(|_| generator.keeps_timestamps())?
-            }
-            _ => generator.select(depth, Shape::KeyedTable)?,
-        };
+        let is_final = generator.allows_streams && !rng.one_in(3);
+        if is_final {
+            generator.uses(Construct::EmitFinal);
+        }
+        let has_stream = is_final || generator.allows_streams && rng.one_in(3);
+        let shape = if has_stream { Shape::Stream } else { generator.any_table() };
+        let select = generator.select(depth, shape)?;
         let timing = generator.timing.as_mut()?;
         timing.drops_late_rows = !select.passes_late_rows;
         let operators = timing.operators;
-        let query = generator.finish(select, window)?;
-        let has_test = query.uses(&[Construct::TableTestsTable, Construct::StreamTestsTable]);
-        (operators <= OPERATORS_MAX && (operators > 0 || has_test)).then_some(query)
+        let query = generator.finish(&select);
+        let is_valid = if is_final {
+            operators > 0 && !query.uses(&[Construct::StreamTestsTable])
+        } else {
+            let has_test = query.uses(&[Construct::TableTestsTable, Construct::StreamTestsTable]);
+            (operators > 0 || has_test) && !query.uses(&[Construct::Session, Construct::Over])
+        };
+        (is_valid && operators <= OPERATORS_MAX).then_some(query)
     }
 
     /// Returns true if an operator may have to wait beyond its watermark for the rows of a join.
@@ -61,21 +60,25 @@ impl Query {
             && self.uses(&[IntervalJoin, Within, StreamTestsStream, DifferentWindows])
     }
 
-    /// Returns true if the query uses the watermark.
-    pub fn is_timed(&self) -> bool {
-        self.timing.is_some_and(|timing| timing.operators > 0)
+    /// Returns true if the view has `EMIT FINAL`, and so uses the watermark.
+    pub fn is_final(&self) -> bool {
+        self.uses(&[Construct::EmitFinal])
+    }
+
+    pub(crate) fn final_timing(&self) -> Option<Timing> {
+        self.timing.filter(|_| self.is_final())
     }
 
     /// Returns true if the query's last results wait for partitions to become idle.
     pub fn needs_idleness(&self) -> bool {
-        self.is_timed() && self.timing.is_some_and(|timing| timing.idle_ms.is_some())
+        self.final_timing().is_some_and(|timing| timing.idle_ms.is_some())
     }
 
     /// Returns true if the query must hold no rows in its state after its whole input.
     pub fn ends_without_state(&self) -> bool {
         use Construct::{FilteredClosingRecords, FirstRow, Lag, RowsFrame, UnboundedFrame};
 
-        self.kind == Kind::Stream
+        self.is_final()
             && !self.reads_tables()
             && self.uses(&[FilteredClosingRecords])
             && !self.uses(&[FirstRow, Lag, RowsFrame, UnboundedFrame])
@@ -92,7 +95,7 @@ impl Generator<'_> {
     /// Generates a stream whose rows wait for the watermark.
     pub(super) fn timed_select(&mut self, depth: u32) -> Option<Relation> {
         match self.rng.below(7) {
-            0 => self.first_row(depth, Shape::Stream),
+            0 => self.first_row(depth),
             1 | 2 => self.over(depth),
             3 if depth > 0 => {
                 // The table can change while the rows wait.
@@ -101,24 +104,8 @@ impl Generator<'_> {
                 let joined = self.lookup(depth - 1, input)?;
                 Some(into_query("SELECT", self.choose_columns(joined, Shape::Stream)))
             }
-            _ => self.window_result(depth, Shape::Stream),
+            _ => self.window_result(depth),
         }
-    }
-
-    /// Generates a result that may be of either kind, with its key as a table.
-    fn stream_as_table(&mut self, depth: u32) -> Option<Relation> {
-        self.uses(Construct::StreamAsTable);
-        let mut query = if self.rng.one_in(3) {
-            self.first_row(depth, Shape::KeyedTable)?
-        } else {
-            self.window_result(depth, Shape::KeyedTable)?
-        };
-        if self.rng.one_in(4) {
-            let input = self.parenthesized(query);
-            query =
-                into_query("SELECT", self.choose_columns(self.filter(input), Shape::KeyedTable));
-        }
-        Some(Relation { kind: Kind::Table, ..query })
     }
 
     /// Notes that `rows` pass through an operator that uses the watermark.
@@ -140,11 +127,6 @@ impl Generator<'_> {
         self.windows.is_none() && !joins.iter().any(|join| self.constructs.contains(join))
     }
 
-    /// Returns false if the query's values must not depend on how often a row is processed.
-    pub(super) fn may_count_rows(&self) -> bool {
-        !self.constructs.contains(&Construct::OnlyDistinctValues)
-    }
-
     /// Filters a source, so that its closing records advance the watermark but leave no state.
     pub(super) fn without_closing_records(&mut self, mut source: Relation) -> Relation {
         let time = each("ROWTIME", "ROWTIME", "ROWTIME_MS");
@@ -155,7 +137,7 @@ impl Generator<'_> {
     /// Chooses a time column that an outer join has not padded.
     pub(super) fn time_column(&self, input: &Relation) -> Option<Column> {
         let times =
-            input.columns.iter().filter(|column| column.is_event_time() && !column.is_nullable);
+            input.columns.iter().filter(|column| column.is_event_time() && !column.is_padded);
         self.rng.choose(times).cloned()
     }
 

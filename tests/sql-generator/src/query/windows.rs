@@ -1,6 +1,6 @@
 //! `TUMBLE`, `HOP` and `SESSION`, and the grouping and ranking of their results.
 
-use super::select::{into_query, positions};
+use super::select::into_query;
 use super::timed::WATERMARK;
 use super::{Generator, Relation, Shape};
 use crate::construct::Construct;
@@ -17,16 +17,16 @@ pub(super) enum Windows {
 }
 
 impl Generator<'_> {
-    /// Generates a stream of closed windows. `shape` decides whether its key includes their bounds.
-    pub(super) fn window_result(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+    /// Generates a stream of closed windows.
+    pub(super) fn window_result(&mut self, depth: u32) -> Option<Relation> {
         if depth == 0 || self.rng.one_in(2) {
             let (input, groups) = self.window_function(depth)?;
-            return self.group_windows(depth, input, groups, shape);
+            return self.group_windows(depth, input, groups);
         }
         let mut input = self.window_input(depth)?;
         if self.rng.one_in(2) {
             self.add_operator(Construct::RegroupedWindows, &mut input);
-            return self.group_windows(depth, input, Vec::new(), shape);
+            return self.group_windows(depth, input, Vec::new());
         }
         self.add_operator(Construct::RankedWindows, &mut input);
         let input = self.choose_columns(self.filter(input), Shape::Stream);
@@ -35,25 +35,14 @@ impl Generator<'_> {
         let others = self.rng.sample(others, self.rng.index(2));
         let partition = self.rng.sample(others.into_iter().chain(bounds), usize::MAX);
         let order = self.rank_order(&input, None);
-        let limit = if self.may_count_rows() { self.rng.pick(&[1, 2, 3]) } else { 1 };
-        let number = input.columns.len();
         let ranked = self.numbered(input, &partition, &order);
-        let mut ranked = self.keep_first(ranked, limit);
-        let key = ranked.key.insert(partition);
-        if shape == Shape::Stream {
-            key.retain(|index| !bounds.contains(index));
-        } else if limit > 1 {
-            key.push(number);
-        }
-        if limit > 1 {
-            self.uses(Construct::CountedRows);
-        }
-        Some(into_query("SELECT", self.choose_columns(ranked, shape)))
+        let ranked = self.keep_first(ranked, self.rng.pick(&[1, 2, 3]));
+        Some(into_query("SELECT", self.choose_columns(ranked, Shape::Stream)))
     }
 
     /// Generates a window result as a subquery.
     pub(super) fn window_input(&mut self, depth: u32) -> Option<Relation> {
-        let query = self.window_result(depth.saturating_sub(1), Shape::Stream)?;
+        let query = self.window_result(depth.saturating_sub(1))?;
         Some(self.subquery_or_name(query))
     }
 
@@ -63,7 +52,6 @@ impl Generator<'_> {
         depth: u32,
         mut input: Relation,
         mut groups: Vec<Column>,
-        shape: Shape,
     ) -> Option<Relation> {
         let bounds = input.window_bounds()?.map(|index| input.columns[index].clone());
         let is_bound = |column: &Column| bounds.iter().any(|bound| bound.text == column.text);
@@ -78,11 +66,8 @@ impl Generator<'_> {
             groups = self.different_expressions(&input.columns, self.rng.pick(&[0, 1, 1, 2]));
             groups.retain(|column| !is_bound(column));
         }
-        let all = self.rng.sample(groups.iter().cloned().chain(bounds), usize::MAX);
-        let mut output = self.group(input, &all, "", shape);
-        if shape == Shape::Stream {
-            output.key = positions(&groups, &output.columns);
-        }
+        let all = self.rng.sample(groups.into_iter().chain(bounds), usize::MAX);
+        let output = self.group(input, &all, Shape::Stream);
         Some(into_query("SELECT", Relation { kind: Kind::Stream, ..output }))
     }
 

@@ -1,11 +1,11 @@
-//! Checks a query's result topic, and its pull, push and one-time queries.
+//! Checks a view's topic and rows, and its query as a subscription and as a one-time query.
 
 use std::time::Duration;
 
 use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, TopicPartition};
-use ottla_sql_generator::{Case, Changes, Kind, Row, Type, Value, compare_rows};
+use ottla_sql_generator::{Case, Changes, Row, Value, compare_rows};
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
@@ -31,9 +31,9 @@ impl ResultTopic {
             create_topics: false,
             ..ConsumerConfig::new(&servers.node.node.address.to_string(), None)
         })?;
-        let sink = deployment.sink();
-        let partition = |index| TopicPartition::new(sink.name.as_str(), index);
-        consumer.assign(&(0..sink.partitions).map(partition).collect::<Vec<_>>()).await?;
+        let view = deployment.view();
+        let partition = |index| TopicPartition::new(view.name.as_str(), index);
+        consumer.assign(&(0..view.partitions).map(partition).collect::<Vec<_>>()).await?;
         Ok(Self { consumer, messages: Vec::new() })
     }
 
@@ -46,7 +46,7 @@ impl ResultTopic {
                     break;
                 }
                 self.messages.extend(records.into_iter().map(|record| Message {
-                    topic: deployment.case.sink.as_str().into(),
+                    topic: deployment.case.view.as_str().into(),
                     partition: record.partition,
                     timestamp: record.timestamp,
                     key: record.key,
@@ -60,55 +60,34 @@ impl ResultTopic {
     }
 }
 
-/// Scans a result table, and looks up some of its keys.
-pub async fn check_pull(servers: &Servers, case: &Case) -> Outcome<()> {
-    let query = &case.query;
-    if query.kind == Kind::Stream {
-        return Ok(());
-    }
+/// Scans the view, and looks up some of its keys.
+pub async fn check_select(servers: &Servers, deployment: &Deployment<'_>) -> Outcome<()> {
+    let case = deployment.case;
     // A store is unavailable while its task is being restored.
-    let check = async |filter: &str, expected: &[Row]| {
-        let statement = format!("{}{filter};", case.pull_query());
-        retry(async || Ok(compare_rows(&rows(servers, case, &statement).await?, expected)?))
+    let check = async |statement: &str, expected: &[Row]| {
+        retry(async || Ok(compare_rows(&rows(servers, case, statement).await?, expected)?))
             .await
             .map_err(|error| format!("{statement} {error}"))
     };
     let all = &case.expected.continuous;
-    check("", all).await?;
+    check(&format!("SELECT * FROM {};", case.view), all).await?;
+    let Some(key) = deployment.visible_key() else { return Ok(()) };
     for row in all.iter().rev().take(LOOKUPS) {
-        let Some(condition) = key_condition(case, row) else { continue };
-        let has_key = |other: &&Row| query.key.iter().all(|index| other[*index] == row[*index]);
-        let expected: Vec<_> = all.iter().filter(has_key).cloned().collect();
-        check(&format!(" WHERE {condition}"), &expected).await?;
+        let Some(statement) = case.lookup_statement(&key, row) else { continue };
+        check(&statement, std::slice::from_ref(row)).await?;
     }
     Ok(())
 }
 
-/// Returns the condition that selects a row's key, if literals can express that key.
-fn key_condition(case: &Case, row: &Row) -> Option<String> {
-    if case.query.key.is_empty() {
-        return Some("ROWKEY = 0".to_owned());
-    }
-    let terms =
-        case.query.key.iter().map(|index| match (&case.query.columns[*index], &row[*index]) {
-            ((_, Type::Mean), _) | (_, Value::Null) => None,
-            ((name, Type::Boolean), value) => {
-                Some(format!("{name} = {}", *value == Value::from(1)))
-            }
-            ((name, Type::Timestamp), value) => Some(format!("{name} = FROM_UNIXTIME({value})")),
-            ((name, _), value) => Some(format!("{name} = {value}")),
-        });
-    Some(terms.collect::<Option<Vec<_>>>()?.join(" AND "))
-}
-
-/// Reads a push query until its changes amount to the correct result.
-pub async fn check_push(servers: &Servers, case: &Case) -> Outcome<()> {
-    let mut stream = servers.select(case, &case.push_statement()).await?;
-    let mut changes = Changes::default();
+/// Reads a subscription until its changes amount to the correct result.
+pub async fn check_subscription(servers: &Servers, deployment: &Deployment<'_>) -> Outcome<()> {
+    let case = deployment.case;
+    let mut stream = servers.select(case, &case.subscribe_statement()).await?;
+    let mut changes = Changes::new(deployment.visible_key());
     while let Err(difference) = compare_rows(&changes.rows(), &case.expected.continuous) {
         let change = stream.next().await.map_err(|error| format!("{error}: {difference}"))?;
         let change = change.ok_or("the query ended")?;
-        changes.apply(&case.query, to_row(&change.columns), change.is_tombstone);
+        changes.apply(to_row(&change.columns), change.is_tombstone);
     }
     Ok(())
 }

@@ -40,7 +40,6 @@ impl Servers {
                  ksql.query.retry.backoff.initial.ms=500
                  ksql.query.retry.backoff.max.ms=2000
                  ksql.streams.state.dir=state
-                 ksql.streams.processing.guarantee=exactly_once_v2
                  ksql.streams.num.stream.threads={threads}
                  ksql.streams.consumer.heartbeat.interval.ms=500"
             );
@@ -56,13 +55,13 @@ impl Servers {
 
     pub async fn create_sources(&self, case: &Case) -> Outcome<()> {
         let sources: String = case.query.sources.iter().map(Source::create_statement).collect();
-        self.node.request(Method::POST, self.port(case), "/ksql", &request(case, &sources)).await?;
+        self.node.request(Method::POST, self.port(case), "/ksql", &request(&sources, &[])).await?;
         Ok(())
     }
 
-    /// Starts a case's persistent query, and returns its ID.
-    pub async fn start_query(&self, case: &Case) -> Outcome<String> {
-        let body = request(case, &case.persistent_statement());
+    /// Creates a case's materialized view, and returns the ID of its query.
+    pub async fn create_view(&self, case: &Case) -> Outcome<String> {
+        let body = request(&case.view_statement(), &case.settings);
         let responses = self.node.request(Method::POST, self.port(case), "/ksql", &body).await?;
         let id = responses[0]["commandStatus"]["queryId"].as_str();
         Ok(id.ok_or_else(|| format!("no query was started: {responses}"))?.to_owned())
@@ -86,7 +85,7 @@ impl Servers {
     }
 
     pub async fn select(&self, case: &Case, statement: &str) -> Outcome<ResultStream> {
-        Ok(self.node.select_at(self.port(case), &request(case, statement)).await?)
+        Ok(self.node.select_at(self.port(case), &request(statement, &case.settings)).await?)
     }
 
     /// Returns the port of the server that receives a case's requests.
@@ -95,8 +94,9 @@ impl Servers {
     }
 }
 
-fn request(case: &Case, statements: &str) -> Value {
+/// Returns the body of a request with generated statements.
+pub fn request(statements: &str, settings: &[(&str, String)]) -> Value {
     let settings: Map<_, _> =
-        case.settings.iter().map(|(name, value)| ((*name).to_owned(), json!(value))).collect();
+        settings.iter().map(|(name, value)| ((*name).to_owned(), json!(value))).collect();
     json!({ "ksql": statements, "streamsProperties": settings })
 }

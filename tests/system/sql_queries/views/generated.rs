@@ -7,13 +7,12 @@
 use ottla_sim_support::{SimRng, seeds};
 use ottla_sql_generator::{Kind, Pipeline, Registry, Row, Source, Value, compare_rows};
 use rustix::process::Signal;
-use serde_json::json;
 
 use super::platform::Platform;
 use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true, within};
 use crate::sql_queries::deployment::{Message, new_engine, serialize_evolving};
-use crate::sql_queries::standard::{record, results::to_row};
+use crate::sql_queries::standard::{record, results::to_row, servers::request};
 
 const DEFAULT_SEEDS: u64 = 4;
 const GROUP_PIPELINES: usize = 10;
@@ -109,7 +108,7 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
 }
 
 fn rows(server: &Service, query: &str) -> Result<Vec<Row>, String> {
-    let response = server.request("POST", "/query", &json!({ "ksql": query }).to_string());
+    let response = server.request("POST", "/query", &request(query, &[]).to_string());
     let (status, body) = response.ok_or("the server does not respond")?;
     if status != 200 || body.contains("errorMessage") {
         return Err(body);

@@ -5,7 +5,7 @@ use ottla_sql::StatementOutcome;
 use ottla_sql_generator::{Pipeline, compare_rows};
 
 use crate::client::one_time_rows;
-use crate::deployment::{Guarantee, Outcome, new_engine, serialize_evolving};
+use crate::deployment::{Outcome, new_engine, serialize_evolving};
 use crate::simulation::Simulation;
 use crate::worker::Crashes;
 
@@ -21,7 +21,7 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
     }
     let input = serialize_evolving(&engine, pipeline)?;
     let crashes = Crashes::OneIn(rng.pick(&[6, 20, 60]));
-    let mut simulation = Simulation::new(pipeline.seed, Guarantee::ExactlyOnce, crashes);
+    let mut simulation = Simulation::new(pipeline.seed, crashes);
 
     // Each view starts with another part of the input as its backlog.
     let mut remaining = &input[..];
