@@ -15,6 +15,7 @@ use ottla_sql_language::parser::request::{Command, Request};
 pub use ottla_sql_language::parser::statement_heads;
 use ottla_sql_language::parser::syntax::Statement;
 use ottla_sql_language::parser::{parse_script, quoted, statement_ranges};
+use ottla_sql_language::rules::Language;
 use ottla_sql_language::types::column_names;
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
@@ -221,7 +222,9 @@ impl Session<'_> {
         }
         let body = json!({ "ksql": text, "streamsProperties": properties, "sessionVariables": self.variables });
         // The default format of `/query-stream` omits deleted rows.
-        let response = self.service.open("/query?warnings=true&progress=true", &body).await?;
+        let language = Language::Postgresql.url_parameter();
+        let path = format!("/query?warnings=true&progress=true&{language}");
+        let response = self.service.open(&path, &body).await?;
         let mut lines = Lines::new(response, time);
         let mut table = Table::default();
         let mut failure = None;
@@ -281,7 +284,8 @@ impl Session<'_> {
             "sessionVariables": self.variables,
             "commandSequenceNumber": self.command,
         });
-        Ok(Lines::new(self.service.open(path, &body).await?, time))
+        let path = format!("{path}?{}", Language::Postgresql.url_parameter());
+        Ok(Lines::new(self.service.open(&path, &body).await?, time))
     }
 
     /// Returns the next non-blank line. If a limit is reached, adds a remark about that limit to

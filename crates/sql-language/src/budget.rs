@@ -1,7 +1,7 @@
 //! Memory budgets, from which queries and filters reserve the memory that they hold.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// A limit on the sum of some reservations. A budget can be part of a larger one.
 #[derive(Debug)]
@@ -11,6 +11,7 @@ pub struct MemoryBudget {
     /// The error for a reservation that exceeds the limit.
     message: String,
     parent: Option<Arc<Self>>,
+    has_failed: AtomicBool,
 }
 
 /// An amount of a budget, which is released on drop.
@@ -22,11 +23,23 @@ pub struct Reservation {
 
 impl MemoryBudget {
     pub fn new(limit: usize, message: String, parent: Option<Arc<Self>>) -> Arc<Self> {
-        Arc::new(Self { limit, used: AtomicUsize::new(0), message, parent })
+        let has_failed = AtomicBool::new(false);
+        Arc::new(Self { limit, used: AtomicUsize::new(0), message, parent, has_failed })
     }
 
     pub fn unlimited() -> Arc<Self> {
         Self::new(usize::MAX, String::new(), None)
+    }
+
+    /// Returns a part of this budget that has no further limit, to tell whether one query's
+    /// reservations [have failed](Self::has_failed).
+    pub fn part(self: &Arc<Self>) -> Arc<Self> {
+        Self::new(usize::MAX, String::new(), Some(Arc::clone(self)))
+    }
+
+    /// Returns true if a reservation of this budget or of one of its parts has ever failed.
+    pub fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
     }
 
     pub fn limit(&self) -> usize {
@@ -68,7 +81,11 @@ impl Reservation {
                 exceeded = exceeded.or(Some(budget));
             }
         }
-        exceeded.map_or(Ok(()), |budget| Err(budget.message.clone()))
+        let Some(exceeded) = exceeded else { return Ok(()) };
+        for budget in self.budget.with_ancestors() {
+            budget.has_failed.store(true, Ordering::Relaxed);
+        }
+        Err(exceeded.message.clone())
     }
 }
 
@@ -95,5 +112,14 @@ mod tests {
         assert_eq!(first.resize(59), Ok(()), "shrinking never fails");
         drop(second);
         assert_eq!(server.used(), 59);
+    }
+
+    #[test]
+    fn only_the_part_whose_reservation_exceeds_a_limit_has_failed() {
+        let server = MemoryBudget::new(100, "server".to_owned(), None);
+        let parts = [server.part(), server.part()];
+        let reservations = parts.each_ref().map(MemoryBudget::reserve);
+        assert_eq!(reservations.each_ref().map(|part| part.resize(60).is_ok()), [true, false]);
+        assert_eq!(parts.map(|part| part.has_failed()), [false, true]);
     }
 }

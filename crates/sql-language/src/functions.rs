@@ -37,7 +37,7 @@ use jiff::tz::TimeZone;
 use ottla_java::similar::nearest;
 
 use crate::datum::Datum;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
@@ -326,10 +326,9 @@ impl FunctionRegistry {
 
     /// Returns the error for an unknown function name.
     pub fn unknown_function_error(&self, name: &str) -> Error {
-        let hint = nearest(name, self.names())
-            .map(|suggestion| format!("\nDid you mean {suggestion}?"))
-            .unwrap_or_default();
-        Error::new(format!("Can't find any functions with the name '{name}'{hint}"))
+        Error::new(format!("Can't find any functions with the name '{name}'"))
+            .with_state(SqlState::UndefinedFunction)
+            .with_suggestion(nearest(name, self.names()))
     }
 
     /// Resolves a scalar function for the given argument types.

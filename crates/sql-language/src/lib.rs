@@ -6,7 +6,7 @@
 //! - [`budget`]: the memory that queries and filters may hold
 //! - [`time`], [`interval`], [`types`], [`datum`]: SQL types and values
 //! - [`encoding`]: the encoding of values in state stores, internal topics and requests between servers
-//! - [`rules`]: the differences between standard SQL and ksqlDB's dialect
+//! - [`rules`]: the two languages, and the differences between their expressions
 //! - [`parser`]: parses text into statements
 //! - [`functions`]: the built-in functions
 //! - [`expression`]: type-checks and compiles expressions
@@ -20,6 +20,7 @@ pub mod interval;
 pub mod json;
 pub mod parser;
 pub mod rules;
+mod sql_state;
 pub mod stack;
 pub mod time;
 pub mod types;

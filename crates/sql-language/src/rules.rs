@@ -1,4 +1,4 @@
-//! The rules by which expressions are compiled. The form of a statement selects them.
+//! The two languages, and the rules by which their expressions are compiled.
 //!
 //! One compiler implements standard SQL's expressions, and ksqlDB's rules are wrappers around its
 //! operations (`expression::dialect`). A stored plan keeps its rules, because a changed filter
@@ -8,8 +8,45 @@ use std::cmp::Ordering;
 
 use crate::datum::{Datum, compare_utf16};
 
-/// The setting that enables standard SQL. It is `true` by default.
-pub const STANDARD_SETTING: &str = "ottla.sql.standard";
+/// The request property that selects the language of a statement that both languages have.
+pub const LANGUAGE_PROPERTY: &str = "ottla.sql.language";
+
+/// One of the two languages, each of which has its own planner and its own rules.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Language {
+    #[default]
+    Ksqldb,
+    Postgresql,
+}
+
+impl Language {
+    /// Returns the value of [`LANGUAGE_PROPERTY`] that selects the language.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ksqldb => "ksqldb",
+            Self::Postgresql => "postgresql",
+        }
+    }
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Ksqldb, Self::Postgresql]
+            .into_iter()
+            .find(|language| language.name().eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the parameter that selects the language in the URL of a request.
+    pub fn url_parameter(self) -> String {
+        format!("{LANGUAGE_PROPERTY}={}", self.name())
+    }
+
+    /// Returns the rules for the expressions of a new statement.
+    pub fn rules(self) -> Rules {
+        match self {
+            Self::Ksqldb => Rules::Ksqldb,
+            Self::Postgresql => Rules::Standard,
+        }
+    }
+}
 
 /// The meaning of a statement's expressions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

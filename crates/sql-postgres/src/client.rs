@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 
 /// Maximum size of a message before authentication, as in PostgreSQL.
 const STARTUP_BYTES_MAX: usize = 10_000;
@@ -107,7 +107,7 @@ impl Client {
         let limit = if self.is_authenticated { MESSAGE_BYTES_MAX } else { STARTUP_BYTES_MAX };
         if length > limit {
             let message = format!("The message has {length} bytes, but the limit is {limit}.");
-            return Err(Error::fatal(code::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::fatal(SqlState::ProgramLimitExceeded, message));
         }
         let frame_bytes = type_bytes + length;
         let mut frame = if length <= BUFFER_BYTES {
@@ -123,7 +123,7 @@ impl Client {
         }
         let message = PgWireFrontendMessage::decode(&mut frame, &self.context)?;
         self.context.awaiting_frontend_startup = false;
-        let invalid = || Error::fatal(code::PROTOCOL_VIOLATION, "The message is too short.");
+        let invalid = || Error::fatal(SqlState::ProtocolViolation, "The message is too short.");
         message.map(Incoming::Message).ok_or_else(invalid)
     }
 
@@ -139,7 +139,9 @@ impl Client {
     }
 
     fn reserve(&self, bytes: usize) -> Result<()> {
-        self.reservation.resize(bytes).map_err(|message| Error::fatal(code::OUT_OF_MEMORY, message))
+        self.reservation
+            .resize(bytes)
+            .map_err(|message| Error::fatal(SqlState::OutOfMemory, message))
     }
 
     async fn fill(&mut self, bytes: usize) -> Result<()> {
@@ -161,11 +163,13 @@ impl Client {
 
     pub fn send_error(&mut self, error: &Error) -> Result<()> {
         let severity = if error.is_fatal { "FATAL" } else { "ERROR" };
-        self.send(&ErrorResponse::new(report_fields(severity, error.code, &error.message)))
+        let mut fields = report_fields(severity, error.state, &error.message);
+        fields.extend(error.hint.as_deref().map(|hint| (b'H', without_nulls(hint))));
+        self.send(&ErrorResponse::new(fields))
     }
 
-    pub fn send_notice(&mut self, severity: &str, code: &str, message: &str) -> Result<()> {
-        self.send(&NoticeResponse::new(report_fields(severity, code, message)))
+    pub fn send_notice(&mut self, severity: &str, state: SqlState, message: &str) -> Result<()> {
+        self.send(&NoticeResponse::new(report_fields(severity, state, message)))
     }
 
     /// Waits for the client if the output buffer is full.
@@ -229,11 +233,11 @@ impl Client {
 }
 
 fn canceled(cause: &str) -> Error {
-    Error::new(code::QUERY_CANCELED, format!("canceling statement due to {cause}"))
+    Error::new(SqlState::QueryCanceled, format!("canceling statement due to {cause}"))
 }
 
 fn disconnected() -> Error {
-    Error::fatal(code::CONNECTION_FAILURE, "The client has disconnected.")
+    Error::fatal(SqlState::ConnectionFailure, "The client has disconnected.")
 }
 
 async fn wait_until(time: Option<Instant>) {
@@ -259,8 +263,9 @@ pub(crate) fn without_nulls(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }
 
-fn report_fields(severity: &str, code: &str, message: &str) -> Vec<(u8, String)> {
-    let mut fields = vec![(b'S', severity), (b'V', severity), (b'C', code), (b'M', message)];
+fn report_fields(severity: &str, state: SqlState, message: &str) -> Vec<(u8, String)> {
+    let mut fields =
+        vec![(b'S', severity), (b'V', severity), (b'C', state.code()), (b'M', message)];
     // Drivers prepare a statement again if its error names this routine.
     if message == crate::error::RESULT_CHANGED {
         fields.push((b'R', "RevalidateCachedQuery"));

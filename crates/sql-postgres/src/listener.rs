@@ -17,7 +17,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
 use crate::client::{Client, Incoming};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::session::Session;
 use crate::startup;
 
@@ -166,7 +166,7 @@ async fn start(
                 shared.cancel(request.pid, &request.secret_key);
                 return Ok(None);
             }
-            _ => return Err(Error::fatal(code::PROTOCOL_VIOLATION, "Invalid startup message.")),
+            _ => return Err(Error::fatal(SqlState::ProtocolViolation, "Invalid startup message.")),
         };
         let login = startup::log_in(&mut client, &peer, &shared.service.config().http, startup);
         let (login, settings) =
@@ -174,7 +174,7 @@ async fn start(
         let registration = shared.register(cancel)?;
         let connection = shared.service.connect(&login).await;
         let connection =
-            connection.map_err(|error| Error::fatal(code::CANNOT_CONNECT_NOW, error.message))?;
+            connection.map_err(|error| Error::fatal(SqlState::CannotConnectNow, error.message))?;
         let (process, secret) = registration.key;
         client.send(&BackendKeyData::new(process, SecretKey::I32(secret)))?;
         Ok(Some((connection, login, settings, registration)))
@@ -199,11 +199,11 @@ impl Shared {
             let limit = self.service.config().postgres_connections_max();
             let message =
                 format!("sorry, too many clients already: {POSTGRES_CONNECTIONS_MAX} is {limit}");
-            Error::fatal(code::TOO_MANY_CONNECTIONS, message)
+            Error::fatal(SqlState::TooManyConnections, message)
         })?;
         let random = || {
             let number = getrandom::u32().map(u32::cast_signed);
-            number.map_err(|error| Error::fatal(code::SYSTEM_ERROR, error.to_string()))
+            number.map_err(|error| Error::fatal(SqlState::SystemError, error.to_string()))
         };
         let key = (random()? & i32::MAX, random()?);
         self.sessions.lock().insert(key, cancel);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 
 /// Clients choose their catalog queries by the version.
 pub(crate) const SERVER_VERSION: &str = "15.0";
@@ -127,7 +127,7 @@ impl Settings {
                 "unrecognized configuration parameter \"{name}\". To set a property of the SQL \
                  server, write SET 'name' = 'value'."
             );
-            Error::new(code::UNDEFINED_OBJECT, message)
+            Error::new(SqlState::UndefinedObject, message)
         })?;
         let initial = self.initial.get(setting.name).map_or(setting.default, String::as_str);
         let value = value.unwrap_or(initial);
@@ -140,7 +140,7 @@ impl Settings {
             }
             let message = format!("This value of {} is not supported.", setting.name);
             let hint = format!("The default is \"{}\".", setting.default);
-            return Err(Error::new(code::INVALID_PARAMETER_VALUE, format!("{message} {hint}")));
+            return Err(Error::new(SqlState::InvalidParameterValue, format!("{message} {hint}")));
         };
         if scope == Scope::Transaction || setting.name.starts_with("transaction_") {
             self.local.insert(setting.name, accepted);

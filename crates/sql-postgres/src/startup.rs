@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::client::{Client, Incoming, Stream};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::settings::{Scope, Settings};
 
 const PROTOCOL: &str = "PostgreSQL";
@@ -35,7 +35,7 @@ pub(crate) async fn negotiate(
         let wants_tls = SslRequest::is_ssl_request_packet(&request);
         if let Some(tls) = tls.filter(|_| wants_tls) {
             socket.write_all(b"S").await?;
-            let failure = || Error::fatal(code::CONNECTION_FAILURE, "The TLS handshake failed.");
+            let failure = || Error::fatal(SqlState::ConnectionFailure, "The TLS handshake failed.");
             let (stream, principal) = tls.clone().accept(socket).await.ok_or_else(failure)?;
             return Ok((Box::new(stream), Peer { address, principal, is_secure: true }));
         }
@@ -66,11 +66,11 @@ pub(crate) async fn log_in(
     let password = if http.login.is_some() { read_password(client).await? } else { String::new() };
     let login = http.log_in(PROTOCOL, peer, &user, &password).map_err(|error| match error {
         AccessError::Unauthorized => Error::fatal(
-            code::INVALID_PASSWORD,
+            SqlState::InvalidPassword,
             format!("password authentication failed for user \"{user}\""),
         ),
         AccessError::Forbidden => Error::fatal(
-            code::INVALID_AUTHORIZATION_SPECIFICATION,
+            SqlState::InvalidAuthorizationSpecification,
             format!("The user \"{user}\" has no role in authentication.roles."),
         ),
     })?;
@@ -81,7 +81,7 @@ pub(crate) async fn log_in(
     let options = parameters.remove("options").unwrap_or_default();
     for (name, value) in option_settings(&options)?.into_iter().chain(parameters) {
         if let Some(warning) = settings.set(&name, Some(&value), Scope::Session)? {
-            client.send_notice("WARNING", code::WARNING, &warning)?;
+            client.send_notice("WARNING", SqlState::Warning, &warning)?;
         }
     }
     settings.finish_startup();
@@ -101,7 +101,7 @@ fn check_encryption(peer: &Peer, http: &HttpConfig) -> Result<()> {
         }
         _ => return Ok(()),
     };
-    Err(Error::fatal(code::INVALID_AUTHORIZATION_SPECIFICATION, message))
+    Err(Error::fatal(SqlState::InvalidAuthorizationSpecification, message))
 }
 
 async fn read_password(client: &mut Client) -> Result<String> {
@@ -110,7 +110,7 @@ async fn read_password(client: &mut Client) -> Result<String> {
         Incoming::Message(PgWireFrontendMessage::PasswordMessageFamily(message)) => {
             Ok(message.into_password()?.password)
         }
-        _ => Err(Error::fatal(code::PROTOCOL_VIOLATION, "A password was expected.")),
+        _ => Err(Error::fatal(SqlState::ProtocolViolation, "A password was expected.")),
     }
 }
 
@@ -120,7 +120,7 @@ fn option_settings(options: &str) -> Result<Vec<(String, String)>> {
     let options = options.replace("\\ ", "\0");
     let setting = |word: &str| {
         let assignment = word.trim_start_matches("--").trim_start_matches("-c").split_once('=');
-        let invalid = || Error::fatal(code::SYNTAX_ERROR, format!("Unknown option {word}."));
+        let invalid = || Error::fatal(SqlState::SyntaxError, format!("Unknown option {word}."));
         let (name, value) = assignment.ok_or_else(invalid)?;
         Ok((name.replace('-', "_"), value.replace('\0', " ")))
     };

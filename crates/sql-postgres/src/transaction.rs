@@ -3,7 +3,7 @@
 
 use pgwire::messages::response::TransactionStatus;
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 
 const SAVEPOINTS_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 250;
@@ -69,7 +69,7 @@ impl Transaction {
         if self.has_failed {
             let message =
                 "current transaction is aborted, commands ignored until end of transaction block";
-            return Err(Error::new(code::IN_FAILED_SQL_TRANSACTION, message));
+            return Err(Error::new(SqlState::InFailedSqlTransaction, message));
         }
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Transaction {
             let message = format!(
                 "A transaction may have {SAVEPOINTS_MAX} savepoints, with names of {NAME_BYTES_MAX} bytes."
             );
-            return Err(Error::new(code::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::new(SqlState::ProgramLimitExceeded, message));
         }
         self.savepoints.push((name.to_owned(), self.writes));
         Ok(())
@@ -112,7 +112,7 @@ impl Transaction {
         self.check_open()?;
         self.savepoints.iter().rposition(|(known, _)| known == name).ok_or_else(|| {
             let message = format!("savepoint \"{name}\" does not exist");
-            Error::new(code::INVALID_SAVEPOINT_SPECIFICATION, message)
+            Error::new(SqlState::InvalidSavepointSpecification, message)
         })
     }
 
@@ -121,7 +121,7 @@ impl Transaction {
             return Ok(());
         }
         let message = "A savepoint can be used only in a transaction block.";
-        Err(Error::new(code::NO_ACTIVE_SQL_TRANSACTION, message))
+        Err(Error::new(SqlState::NoActiveSqlTransaction, message))
     }
 }
 

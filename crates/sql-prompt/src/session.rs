@@ -8,6 +8,8 @@ use ottla_sql_language::json::{Json, map};
 use ottla_sql_language::parser::request::{Command, Request};
 use ottla_sql_language::parser::syntax::{Query, Statement};
 use ottla_sql_language::parser::{is_query, parse_script};
+use ottla_sql_language::rules::Language;
+use ottla_tool_options::mode::Mode;
 use ottla_tool_options::progress::ProgressLine;
 
 use crate::arguments::Arguments;
@@ -73,7 +75,8 @@ impl Session {
 
     /// Executes statements and returns the raw response entities.
     pub async fn execute(&self, statements: &str) -> Result<Json, ShellError> {
-        request_json(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
+        let path = format!("/ksql?{}", language_parameter());
+        request_json(&self.server, Method::POST, &path, Some(&self.body(statements))).await
     }
 
     /// Runs statements in order, until one fails or Ctrl-C interrupts them.
@@ -176,8 +179,18 @@ impl Session {
 
     /// Starts a query and returns its streaming response.
     async fn open(&self, statement: &str) -> Result<ResponseLines, ShellError> {
-        let path = format!("/query?warnings=true&progress={}", ProgressLine::is_available());
+        let progress = ProgressLine::is_available();
+        let path = format!("/query?warnings=true&progress={progress}&{}", language_parameter());
         open(&self.server, Method::POST, &path, Some(&self.body(statement))).await
+    }
+}
+
+/// Selects PostgreSQL's language for pull queries, unless the shell runs as `ksql`.
+fn language_parameter() -> String {
+    if Mode::current() == Mode::Apache {
+        String::new()
+    } else {
+        Language::Postgresql.url_parameter()
     }
 }
 

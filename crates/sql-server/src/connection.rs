@@ -8,18 +8,20 @@ use std::sync::Arc;
 
 use ottla_http_server::Login;
 use ottla_sql::Engine;
+use ottla_sql::SqlState;
 use ottla_sql::datum::{Datum, Row};
 use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command, Print};
 use ottla_sql::parser::syntax::{Expr, Query};
 use ottla_sql::parser::{Parameter, substitute};
+use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::types::{Column, SqlType};
 use ottla_sql::undeclared::InferredSource;
 use tokio::sync::mpsc;
 
 use crate::SqlConfig;
-use crate::error::{ApiError, BAD_REQUEST};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::http::App;
 pub use crate::http::inserts::json_value;
 pub use crate::json::datum as datum_json;
@@ -49,7 +51,11 @@ impl SqlService {
     /// Fails if the server cannot read its stored statements.
     pub async fn connect(&self, login: &Login) -> Result<Connection, ApiError> {
         let server = Arc::clone(Box::pin(self.0.server()).await?);
-        let session = Session { keeps_intervals: true, ..Session::for_login(login.clone()) };
+        let session = Session {
+            keeps_intervals: true,
+            language: Some(Language::Postgresql),
+            ..Session::for_login(login.clone())
+        };
         Ok(Connection { server, session })
     }
 }
@@ -132,7 +138,7 @@ impl Connection {
         if variables.is_empty() || !self.session.substitutes_variables(&self.server) {
             return Ok(text);
         }
-        substitute(&text, variables).map_err(|error| ApiError::new(BAD_REQUEST, error.message))
+        substitute(&text, variables).map_err(ApiError::from)
     }
 
     /// Returns the topics that a query may read without a declaration, sorted by name.
@@ -140,9 +146,6 @@ impl Connection {
     /// # Errors
     /// Fails if the cluster is unavailable.
     pub async fn topics(&self) -> Result<Vec<String>, ApiError> {
-        if !self.session.allows_standard(&self.server) {
-            return Ok(Vec::new());
-        }
         Ok(Box::pin(select::visible_topics(&self.server, &self.session))
             .await?
             .into_keys()
@@ -214,6 +217,10 @@ impl Connection {
         if let Command::Statement(parsed) = &command {
             next.apply(&parsed.statement)?;
         }
+        if next.language != self.session.language {
+            let message = format!("{LANGUAGE_PROPERTY} applies only to requests over HTTP.");
+            return Err(ApiError::new(BAD_REQUEST, message));
+        }
         let entries = next.properties.iter().chain(&next.variables);
         if entries.map(|(name, value)| name.len() + value.len()).sum::<usize>() > SESSION_BYTES_MAX
         {
@@ -274,7 +281,7 @@ pub enum Item {
     /// All of the query's problems so far.
     Warning(String),
     /// The query has failed or was terminated.
-    Error(String),
+    Error(Box<ApiError>),
 }
 
 impl Rows {
@@ -284,9 +291,10 @@ impl Rows {
             ResultItem::Row(row) => Some(Item::Row(row)),
             ResultItem::Deletion(row) => Some(Item::Deletion(row)),
             ResultItem::Warning(warning) => Some(Item::Warning(warning.to_string())),
-            ResultItem::Error(_, message) => Some(Item::Error(message)),
+            ResultItem::Error(error) => Some(Item::Error(error)),
             ResultItem::Final(select::TERMINATED) => {
-                Some(Item::Error("The query was terminated.".to_owned()))
+                let error = ApiError::new(SERVER_ERROR, "The query was terminated.");
+                Some(Item::Error(Box::new(error.with_state(SqlState::QueryCanceled))))
             }
             ResultItem::Final(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => None,
         };

@@ -1,16 +1,23 @@
 //! Server errors and their HTTP responses.
 
+use std::fmt;
+
 use ottla_client::Error;
 pub use ottla_http_server::StartError;
+use ottla_sql::SqlState;
+use ottla_sql::error::add_line;
 use ottla_sql::json::Json;
 
 use crate::json::{number, object, text};
 
 /// A failed request, with ksqlDB's error code. The code's first three digits are the HTTP status.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ApiError {
     pub code: u32,
+    pub state: SqlState,
+    /// The message without the hint. `Display` writes both.
     pub message: String,
+    pub hint: Option<String>,
     /// The statement that failed, and the results of the preceding statements.
     pub statement: Option<(String, Vec<Json>)>,
 }
@@ -22,11 +29,11 @@ pub(crate) const BAD_STATEMENT: u32 = 40001;
 /// A query sent to the statement endpoint.
 pub(crate) const QUERY_ENDPOINT: u32 = 40002;
 /// The push query limit was exceeded.
-pub const TOO_MANY_QUERIES: u32 = 40003;
+pub(crate) const TOO_MANY_QUERIES: u32 = 40003;
 pub(crate) const UNAUTHORIZED: u32 = 40100;
 pub(crate) const FORBIDDEN: u32 = 40300;
 /// The caller or the server lacks an ACL.
-pub const FORBIDDEN_TOPIC: u32 = 40301;
+pub(crate) const FORBIDDEN_TOPIC: u32 = 40301;
 pub(crate) const NOT_FOUND: u32 = 40400;
 pub(crate) const ASSERTION_FAILED: u32 = 41700;
 pub(crate) const SERVER_ERROR: u32 = 50000;
@@ -42,25 +49,39 @@ pub(crate) const PARTLY_WRITTEN: &str = "only these were written";
 
 impl ApiError {
     pub(crate) fn new(code: u32, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), statement: None }
+        let state = match code {
+            FORBIDDEN_TOPIC => SqlState::InsufficientPrivilege,
+            TOO_MANY_QUERIES => SqlState::ConfigurationLimitExceeded,
+            SERVER_ERROR.. => SqlState::SystemError,
+            _ => SqlState::SyntaxErrorOrAccessRuleViolation,
+        };
+        Self { code, state, message: message.into(), hint: None, statement: None }
     }
 
     /// Creates an error for a rejected statement.
     pub(crate) fn for_statement(message: impl Into<String>, statement: &str) -> Self {
-        let statement = Some((format!("{statement};"), Vec::new()));
-        Self { code: BAD_STATEMENT, message: message.into(), statement }
+        Self::new(BAD_REQUEST, message).in_statement(statement)
+    }
+
+    pub(crate) fn with_state(self, state: SqlState) -> Self {
+        Self { state, ..self }
+    }
+
+    /// Adds a line to the hint.
+    pub(crate) fn with_hint(mut self, line: impl fmt::Display) -> Self {
+        add_line(&mut self.hint, line);
+        self
     }
 
     /// Names the statement that has caused an error, unless the error names one or is the server's.
     pub(crate) fn in_statement(self, statement: &str) -> Self {
-        match self.code {
-            _ if self.statement.is_some() => self,
-            BAD_REQUEST => Self::for_statement(self.message, statement),
-            FORBIDDEN_TOPIC => {
-                Self { code: FORBIDDEN_TOPIC, ..Self::for_statement(self.message, statement) }
-            }
-            _ => self,
-        }
+        let code = match self.code {
+            _ if self.statement.is_some() => return self,
+            BAD_REQUEST => BAD_STATEMENT,
+            FORBIDDEN_TOPIC => FORBIDDEN_TOPIC,
+            _ => return self,
+        };
+        Self { code, statement: Some((format!("{statement};"), Vec::new())), ..self }
     }
 
     /// Returns the HTTP status.
@@ -80,7 +101,7 @@ impl ApiError {
         let mut members = object([
             ("@type", text(kind)),
             ("error_code", number(self.code)),
-            ("message", text(&self.message)),
+            ("message", text(self.to_string())),
         ]);
         if let (Json::Object(members), Some((statement, entities))) =
             (&mut members, &self.statement)
@@ -89,6 +110,19 @@ impl ApiError {
             members.push(("entities".to_owned(), Json::Array(entities.clone())));
         }
         members
+    }
+}
+
+impl fmt::Display for ApiError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        self.hint.iter().try_for_each(|hint| write!(f, "\n{hint}"))
+    }
+}
+
+impl From<ottla_sql::Error> for ApiError {
+    fn from(error: ottla_sql::Error) -> Self {
+        Self { state: error.state, hint: error.hint, ..Self::new(BAD_REQUEST, error.message) }
     }
 }
 

@@ -272,29 +272,30 @@ pub static SERVER_KEYS: &[Key] = &[
 /// Settings that requests may override.
 pub static QUERY_KEYS: &[Key] = &[
     Key::new(
-        ottla_sql::rules::STANDARD_SETTING,
-        Boolean,
-        "Run queries that ksqlDB rejects as standard SQL. Existing queries are not affected.",
+        ottla_sql::rules::LANGUAGE_PROPERTY,
+        Text,
+        "Language of a pull query over HTTP: ksqldb or postgresql. The shell and the console select postgresql.",
     )
-    .or("true"),
+    .or("ksqldb")
+    .rule(Rule::OneOfAnyCase(&["ksqldb", "postgresql"])),
     Key::new(
         WATERMARK_DELAY,
         Long,
-        "How far a standard query's watermark stays behind the highest event time. A GRACE PERIOD or a declared WATERMARK replaces it.",
+        "How far the watermark of a stored standard query stays behind the highest event time. A GRACE PERIOD or a declared WATERMARK replaces it.",
     )
     .or("1000")
     .rule(Rule::AtLeast(0)),
     Key::new(
         WATERMARK_IDLE,
         Long,
-        "Time after which a fully read, silent partition no longer holds back a standard query's watermark. -1 means never, which is the default for a stream with a declared WATERMARK.",
+        "Time after which a fully read, silent partition no longer holds back a watermark. -1 means never, which is the default for a stream with a declared WATERMARK.",
     )
     .or("10000")
     .rule(Rule::AtLeast(-1)),
     Key::new(
         MEMORY_LIMIT,
         Long,
-        "Maximum memory of a one-time query or a standard push query. Requests cannot exceed the value in the configuration file.",
+        "Maximum memory of a one-time query or a subscription. Requests cannot exceed the value in the configuration file.",
     )
     .or("536870912")
     .rule(Rule::AtLeast(1)),

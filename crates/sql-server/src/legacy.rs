@@ -275,7 +275,9 @@ pub(crate) fn plan_command(
     let parsed = ottla_sql::parser::parse_script_verbatim(&entry.command.statement, types);
     let parsed = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return PlanDecision::Existing(PlanDecision::rejected_plan(error.message)),
+        Err(error) => {
+            return PlanDecision::Existing(PlanDecision::rejected_plan(error.to_string()));
+        }
     };
     let [Parsed::Statement(parsed)] = &parsed[..] else {
         return PlanDecision::Existing(StatementPlan::default());
@@ -321,9 +323,9 @@ pub(crate) fn plan_command(
     let has_run = application.is_some_and(|application| evidence.traces.has_run(&application));
     if has_run && has_traces && !exists {
         // The query ran before, so keep its group and state stores until the error is resolved.
-        PlanDecision::Provisional(plan, WaitReason { cause: error.error.message, outage: None })
+        PlanDecision::Provisional(plan, WaitReason { cause: error.error.to_string(), outage: None })
     } else {
-        PlanDecision::New(PlanDecision::rejected_plan(error.error.message))
+        PlanDecision::New(PlanDecision::rejected_plan(error.error.to_string()))
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_settings::list_items;
+use ottla_settings::{check_not_removed, list_items};
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::executor::MEMORY_LIMIT;
 use ottla_sql::expression::Settings;
@@ -155,6 +155,7 @@ fn rejection_message(key: &str) -> String {
 
 /// Rejects a setting that a request may not override.
 pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
+    check_not_removed(strip_streams_prefix(key)).map_err(|error| error.to_string())?;
     if !is_recognized(key) {
         let error = "Not recognizable as ksql, streams, consumer, or producer property";
         return Err(format!("{error}: '{key}'"));
@@ -223,8 +224,8 @@ mod tests {
     fn standard_settings_are_validated_and_the_memory_limit_cannot_be_raised() {
         let server = settings(&[(MEMORY_LIMIT, "1000")]);
         for (key, valid, invalid) in [
-            ("ottla.sql.standard", "false", "no"),
-            ("ottla.sql.standard", "TRUE", "false "),
+            ("ottla.sql.language", "ksqldb", "mysql"),
+            ("ottla.sql.language", "PostgreSQL", "ksqldb "),
             ("ottla.sql.watermark.idle.ms", "-1", "-2"),
             (MEMORY_LIMIT, "1", "0"),
             (MEMORY_LIMIT, "1000", "1001"),
@@ -236,6 +237,13 @@ mod tests {
         }
         assert!(check(&settings(&[]), MEMORY_LIMIT, "536870913").is_err());
         assert!(check(&server, "ottla.sql.standart", "true").is_err());
+    }
+
+    #[test]
+    fn removed_setting_is_refused_in_requests_but_not_in_stored_statements() {
+        let error = check(&settings(&[]), "ottla.sql.standard", "false").unwrap_err();
+        assert!(error.contains("ottla.sql.standard was removed"), "{error}");
+        assert_eq!(check_stored(&settings(&[]), "ottla.sql.standard", "false"), Ok(()));
     }
 
     #[test]

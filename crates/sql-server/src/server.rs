@@ -455,14 +455,14 @@ impl Server {
                 // accepted.
                 let source_name = plan.source.as_ref().map(|source| source.name.clone());
                 if plan.query.is_none() && source_name.is_none() {
-                    return Err(error.message);
+                    return Err(error.to_string());
                 }
                 if let Some(name) = source_name {
                     metastore.statements.entry(name).or_insert_with(|| command.statement.clone());
                 }
                 if let Some(query) = metastore.engine.execute_unparsed(plan, &error) {
                     last.query = Some(query.id.clone());
-                    let message = Some(error.message);
+                    let message = Some(error.to_string());
                     let partitioning = PartitioningCheck::default();
                     let text = &command.statement;
                     let running = new_query(state, query, message, text, partitioning, plan);
@@ -526,7 +526,7 @@ impl Server {
         let existed = named.and_then(|name| metastore.engine.catalog.sources.get(name).cloned());
         let has_name = named.is_some_and(|name| metastore.engine.catalog.type_name(name).is_some());
         let ExecutedPlan { outcome, error, .. } =
-            metastore.engine.execute_plan(parsed, plan).map_err(|error| error.message)?;
+            metastore.engine.execute_plan(parsed, plan).map_err(|error| error.to_string())?;
         if let Some(name) = named {
             metastore.waiting.remove(name);
             metastore.waiting.extend(wait.clone().map(|wait| (name.to_owned(), wait)));
@@ -544,7 +544,7 @@ impl Server {
             StatementOutcome::Query(query) => {
                 let id = query.id.clone();
                 let cause = wait.map(|wait| wait.cause);
-                let error = cause.or(error.map(|error| error.message));
+                let error = cause.or(error.map(|error| error.to_string()));
                 let partitioning =
                     PartitioningCheck::new(&metastore.engine, &id, &command.properties);
                 let running = new_query(state, *query, error, &parsed.text, partitioning, plan);

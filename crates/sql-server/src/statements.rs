@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_audit::Effects;
+use ottla_sql::SqlState;
 use ottla_sql::engine::TopicSize;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
@@ -148,7 +149,7 @@ async fn validate(
         Parsed::Statement(parsed) => Some(&parsed.statement),
         _ => None,
     }));
-    let (dry_run_engine, parsed) = match dry_run(server, parsed, topics, session).await {
+    let (dry_run_engine, parsed) = match dry_run(server, parsed, topics, session, None).await {
         Ok(checked) => checked,
         Err(error) => {
             return Err(undeclared::with_declaration_hint(server, session, &inputs, error).await);
@@ -158,12 +159,14 @@ async fn validate(
     Ok((dry_run_engine, parsed))
 }
 
-/// Validates all statements on a copy of the engine, without side effects.
+/// Validates all statements on a copy of the engine, without side effects. `earlier` is present
+/// for a statement of a queries file.
 async fn dry_run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     topics: BTreeMap<String, TopicSize>,
     session: &Session,
+    earlier: Option<headless::EarlierRun>,
 ) -> Result<(Engine, Vec<Parsed>), ApiError> {
     let mut dry_run_engine = server.metastore().engine.clone();
     dry_run_engine.schemas = Arc::new(DryRunSchemas::new(dry_run_engine.schemas.clone()));
@@ -175,13 +178,14 @@ async fn dry_run(
     let check = move || {
         for command in &parsed {
             let Parsed::Statement(statement) = command else { continue };
-            let to_error = |message: String| ApiError::for_statement(message, &statement.text);
+            let to_error =
+                |error: ottla_sql::Error| ApiError::from(error).in_statement(&statement.text);
             if let Statement::Select(_) = statement.statement {
                 return Err(ApiError {
                     code: QUERY_ENDPOINT,
-                    ..to_error(
-                        "The following statement types should be issued to the websocket endpoint '/query':\n\t* PRINT\n\t* SELECT"
-                            .to_owned(),
+                    ..ApiError::for_statement(
+                        "The following statement types should be issued to the websocket endpoint '/query':\n\t* PRINT\n\t* SELECT",
+                        &statement.text,
                     )
                 });
             }
@@ -204,16 +208,16 @@ async fn dry_run(
                 continue;
             }
             let owned_server = session.apply_to(&mut dry_run_engine);
+            if let Some(earlier) = earlier {
+                earlier.prepare(&mut dry_run_engine, statement);
+            }
             access::check_deletable(&dry_run_engine, &statement.statement).map_err(to_error)?;
-            let outcome =
-                dry_run_engine.execute(statement).map_err(|error| to_error(error.message));
+            let outcome = dry_run_engine.execute(statement).map_err(to_error);
             if let (Statement::Create(create), Ok(_)) = (&statement.statement, &outcome) {
-                dry_run_engine
-                    .materialize(&create.name)
-                    .map_err(|error| to_error(error.message))?;
+                dry_run_engine.materialize(&create.name).map_err(to_error)?;
             }
             if let Ok(StatementOutcome::Query(query)) = &outcome {
-                dry_run_engine.check_partitions(query).map_err(|error| to_error(error.message))?;
+                dry_run_engine.check_partitions(query).map_err(to_error)?;
                 access::check_writable(&dry_run_engine, &query.sink_topic).map_err(to_error)?;
             }
             dry_run_engine.settings = owned_server;
@@ -221,11 +225,14 @@ async fn dry_run(
             if let (StatementOutcome::Query(_), Some(limit)) = (outcome?, limit)
                 && running > limit
             {
-                return Err(to_error(format!(
-                    "Not executing statement(s) as it would cause the number of active, persistent queries to exceed \
+                return Err(ApiError::for_statement(
+                    format!(
+                        "Not executing statement(s) as it would cause the number of active, persistent queries to exceed \
                      the configured limit. Use the TERMINATE command to terminate existing queries. Configured limit: \
                      {limit}."
-                )));
+                    ),
+                    &statement.text,
+                ));
             }
         }
         Ok((dry_run_engine, parsed))
@@ -293,7 +300,8 @@ async fn execute(
             _ => Some(handle_request(server, request, session, statement).await?),
         },
         other => {
-            return Err(ApiError::for_statement("The statement is not supported", other.text()));
+            return Err(ApiError::for_statement("The statement is not supported", other.text())
+                .with_state(SqlState::FeatureNotSupported));
         }
     };
     Ok(entity.map(|entity| with_statement(entity, command.text())))

@@ -6,9 +6,9 @@
 mod choices;
 mod context;
 mod create;
-mod dialect;
 mod environment;
 mod explain;
+mod language;
 mod lifetimes;
 mod local;
 mod notices;
@@ -23,6 +23,8 @@ mod select;
 mod sink;
 mod standard;
 mod statement_plan;
+mod store_query;
+mod stored_standard;
 mod stream_pull;
 mod time_order;
 mod topic_filter;
@@ -49,21 +51,21 @@ pub use crate::plan::QueryChoices;
 use crate::plan::{JoinInputs, QueryShape};
 use crate::processing_errors::{ErrorReporter, HANDLER};
 pub use crate::row::{ResultRow, RowOutput};
-use crate::rules::Rules;
 use crate::schemas::Schemas;
 use crate::time::{UTC, parse_server_zone, server_zone};
 pub use crate::topology::{Materialization, RowReceiver};
 pub use crate::version::PlanVersion;
 use context::PlanningContext;
-pub use explain::{Explanation, KSQLDB_HEADING, STANDARD_HEADING};
+pub use explain::{Explanation, heading};
+pub use language::{SelectPlan, ViewStores, requested_language};
 pub use local::StandardClientQuery;
 pub use notices::replacement_warning;
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
-pub use pull::PullQuery;
 pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{Leftovers, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 pub use statement_plan::{columns_from_json, columns_to_json};
+pub use store_query::PullQuery;
 pub use topic_filter::{TopicFilter, processing_log_topic};
 pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 
@@ -153,14 +155,10 @@ pub struct RunningQuery {
     pub materialization: Option<Materialization>,
     /// The layout of a standard query, or `None` for a ksqlDB query.
     pub standard: Option<StandardLayout>,
-    /// Everything that determines a standard query's rows, to recognize an unchanged replacement.
-    definition: String,
     /// The columns that the query reads from each materialized view.
     used_columns: BTreeMap<String, BTreeSet<String>>,
     /// Whether the query drops rows that are too far behind its watermark.
     uses_watermark: bool,
-    /// The rules for the query's expressions.
-    rules: Rules,
 }
 
 /// A session's streams, tables and queries.
@@ -168,7 +166,7 @@ pub struct RunningQuery {
 pub struct Engine {
     /// Streams, tables and types.
     pub catalog: Catalog,
-    /// The topics that a new view may read without a declaration, by their names in its query.
+    /// The topics that a `SELECT` or a new view reads without a declaration, by their names in it.
     pub inferred: BTreeMap<String, Arc<Source>>,
     /// Function registry.
     pub functions: Arc<FunctionRegistry>,
@@ -223,7 +221,6 @@ struct QueryLayout {
     /// Source topics for any of the query's joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
     join_inputs: Vec<JoinInputs>,
-    is_stateless: bool,
 }
 
 impl Engine {
@@ -330,7 +327,7 @@ impl Engine {
             }
             Statement::DropType { name, if_exists } => {
                 if self.catalog.types.remove(name).is_none() && !if_exists {
-                    refuse!("Type {name} does not exist.");
+                    refuse!(UndefinedObject, "Type {name} does not exist.");
                 }
                 Ok(StatementOutcome::Done)
             }
@@ -359,6 +356,7 @@ impl Engine {
             Statement::ExplainQuery(id) => match self.running.get(id) {
                 Some(query) => Ok(StatementOutcome::Explained(query.explanation.clone())),
                 None => refuse!(
+                    UndefinedObject,
                     "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
                 ),
             },

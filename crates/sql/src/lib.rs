@@ -37,7 +37,7 @@ pub mod version;
 mod windows;
 
 pub use engine::{Engine, StatementOutcome};
-pub use error::{Error, ErrorKind, Result};
+pub use error::{Error, ErrorKind, Result, SqlState};
 use ottla_sql_language::stack;
 pub use ottla_sql_language::{
     budget, datum, error, expression, functions, interval, json, parser, rules, time, types,

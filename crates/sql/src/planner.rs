@@ -6,12 +6,12 @@ use ottla_java::similar::nearest;
 
 use crate::catalog::{Catalog, Source};
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::expression::memory::MemoryLimit;
 use crate::expression::{Compiler, Settings, TypedExpr};
 use crate::functions::{FunctionBody, FunctionRegistry};
-use crate::parser::syntax::{Expr, Location, Query};
-use crate::rules::{Rules, STANDARD_SETTING};
+use crate::parser::syntax::Expr;
+use crate::rules::Rules;
 use crate::types::{Columns, SqlType};
 
 /// Validates queries and builds their plans.
@@ -60,9 +60,9 @@ impl Planner<'_> {
         self.catalog.sources.get(name).ok_or_else(|| {
             let names = self.catalog.sources.keys().chain(self.catalog.plain_views.keys());
             let names = names.map(String::as_str);
-            let hint =
-                nearest(name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
-            Error::new(format!("{name} does not exist.{}", hint.unwrap_or_default()))
+            Error::new(format!("{name} does not exist."))
+                .with_state(SqlState::UndefinedTable)
+                .with_suggestion(nearest(name, names))
         })
     }
 }
@@ -74,6 +74,7 @@ pub(crate) fn check_not_interval(
 ) -> Result<()> {
     if kind.is_some_and(SqlType::has_interval) {
         refuse!(
+            FeatureNotSupported,
             "{text} is an INTERVAL, which is not supported as a column of a continuous query. Add \
              it to a time, or convert it with EXTRACT(EPOCH FROM ...)."
         );
@@ -99,14 +100,4 @@ impl TableFunctionCall {
             _ => Arc::default(),
         }
     }
-}
-
-/// Returns the error for a query with standard syntax when [`STANDARD_SETTING`] is `false`.
-pub fn syntax_refusal(query: &Query) -> Error {
-    let (construct, Location { line, column }) =
-        query.standard_syntax().unwrap_or(("This query", query.location));
-    Error::parse(format!(
-        "line {line}:{column}: Syntax Error\n{construct} is not part of ksqlDB's dialect. \
-         To use standard SQL, set '{STANDARD_SETTING}' to 'true'."
-    ))
 }

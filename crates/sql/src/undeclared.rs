@@ -38,6 +38,7 @@ pub fn find_topic<'t>(
     let exact = similar.iter().copied().find(|topic| *topic == name);
     if exact.is_none() && similar.len() > 1 {
         refuse!(
+            AmbiguousAlias,
             "{name} is ambiguous, because it matches the topics `{}`. Write the topic's exact \
              name in backticks.",
             similar.join("`, `")

@@ -2,6 +2,8 @@
 
 #[path = "plans/choices.rs"]
 mod choices;
+#[path = "plans/earlier_release.rs"]
+mod earlier_release;
 #[path = "../../streams/tests/cases/partitioned.rs"]
 mod partitioned;
 #[path = "plans/partitions.rs"]

@@ -2,10 +2,14 @@
 
 #[path = "queries/batches.rs"]
 mod batches;
+#[path = "plans/earlier_release.rs"]
+mod earlier_release;
 #[path = "queries/event_time.rs"]
 mod event_time;
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
+#[path = "queries/language.rs"]
+mod language;
 #[path = "queries/one_time.rs"]
 mod one_time;
 #[path = "queries/rejected.rs"]
@@ -21,12 +25,14 @@ use bytes::Bytes;
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::SchemaType;
 use ottla_registry::state::content::Content;
-use ottla_sql::engine::{PersistentQuery, TopicSize};
+use ottla_sql::engine::{PersistentQuery, SelectPlan, StandardClientQuery, TopicSize, ViewStores};
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::limits::TopicLimits;
+use ottla_sql::parser::syntax::{Parsed, Statement};
 use ottla_sql::processing_errors::ProcessingError;
+use ottla_sql::rules::Language;
 use ottla_sql::schemas::{MemorySchemas, RegisteredSchema, SchemaRestrictions, Schemas};
-use ottla_sql::{Engine, ErrorKind, StatementOutcome};
+use ottla_sql::{Engine, Error, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 use ottla_streams_core::task::ProducerRecord;
 
@@ -57,6 +63,44 @@ fn run(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
     last
 }
 
+/// Like [`run`], but a query that ksqlDB rejects is a standard query of an earlier release.
+fn run_stored(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
+    let mut last = None;
+    for parsed in engine.parse(statements).expect(statements) {
+        if let StatementOutcome::Query(query) = execute_stored(engine, &parsed).expect(&parsed.text)
+        {
+            last = Some(*query);
+        }
+    }
+    last
+}
+
+fn execute_stored(engine: &mut Engine, parsed: &Parsed) -> Result<StatementOutcome, Error> {
+    match engine.execute(parsed) {
+        Err(_) if parsed.statement.query().is_some() => {
+            let plan = earlier_release::standard_plan(engine, parsed)?;
+            let executed = engine.execute_plan(parsed, &plan)?;
+            executed.error.map_or(Ok(executed.outcome), Err)
+        }
+        outcome => outcome,
+    }
+}
+
+fn plan_select(engine: &Engine, select: &str, requested: Language) -> Result<SelectPlan, Error> {
+    let parsed = engine.parse(select).expect(select).remove(0);
+    let Statement::Select(query) = parsed.statement else { panic!("not a SELECT: {select}") };
+    engine.plan_select(&query, requested, ViewStores::Complete)
+}
+
+/// Prepares a subscription or a one-time query.
+fn start(engine: &Engine, select: &str) -> Result<StandardClientQuery, String> {
+    let query = plan_select(engine, select, Language::Postgresql).and_then(|plan| match plan {
+        SelectPlan::Batch(plan) => engine.batch_query(&plan),
+        _ => panic!("the query does not read its topics: {select}"),
+    });
+    query.map_err(|error| error.to_string())
+}
+
 /// Returns an engine whose queries report processing errors, and the list of reported errors.
 fn reporting_engine() -> (Engine, Arc<Mutex<Vec<String>>>) {
     let mut engine = engine();
@@ -83,11 +127,11 @@ fn rejection(statement: &str) -> (ErrorKind, String) {
     let mut engine = engine();
     let parsed = match engine.parse(statement) {
         Ok(parsed) => parsed,
-        Err(error) => return (error.kind, error.message),
+        Err(error) => return (error.kind, error.to_string()),
     };
     match engine.execute(&parsed[0]) {
         Ok(_) => panic!("should have been rejected: {statement}"),
-        Err(error) => (error.kind, error.message),
+        Err(error) => (error.kind, error.to_string()),
     }
 }
 
@@ -321,8 +365,7 @@ fn inserted_values_are_widened_and_never_truncated() {
 #[test]
 fn topics_are_joined_partition_by_partition() {
     let mut engine = engine();
-    run(&mut engine, "SET 'ottla.sql.standard'='false';");
-    engine.settings.insert(ottla_sql::plan::REPARTITION_SOURCES.to_owned(), "false".to_owned());
+    run(&mut engine, "SET 'ksql.repartition.sources'='false';");
     engine.topics.insert("users".to_owned(), TopicSize { partitions: 2, replicas: 1 });
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";

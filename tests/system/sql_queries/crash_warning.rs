@@ -13,9 +13,8 @@ const STATEMENTS: &str = "\
     CREATE TABLE exact AS SELECT k, MAX(v) AS v FROM s GROUP BY k;
     SET 'processing.guarantee'='at_least_once';
     CREATE TABLE ksqldb AS SELECT k, MAX(v) AS v FROM s GROUP BY k;
-    CREATE TABLE standard AS SELECT k, MAX(v) AS v FROM s GROUP BY 1;
     CREATE STREAM copied AS SELECT * FROM s;";
-const RESULTS: [&str; 4] = ["KSQLDB", "STANDARD", "COPIED", "EXACT"];
+const RESULTS: [&str; 3] = ["KSQLDB", "COPIED", "EXACT"];
 
 /// Waits until all queries are running, and returns the results of those that have warned.
 fn warned_results(server: &Service, value: i32) -> Vec<&'static str> {
@@ -54,5 +53,5 @@ fn only_at_least_once_aggregates_warn_and_only_after_a_crash() {
 
     server.process.kill();
     server.start();
-    assert_eq!(warned_results(&server, 3), ["KSQLDB", "STANDARD"], "after a crash");
+    assert_eq!(warned_results(&server, 3), ["KSQLDB"], "after a crash");
 }

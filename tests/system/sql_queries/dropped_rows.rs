@@ -109,7 +109,7 @@ async fn null_groups_appear_everywhere_and_a_healthy_query_shows_nothing() {
 }
 
 #[tokio::test]
-async fn both_planners_count_each_reason() {
+async fn ksqldb_queries_count_each_reason() {
     let sql = SqlNode::start().await;
     // The stream creates the table's topic, because a compacted topic rejects a null key.
     let topic =
@@ -143,11 +143,6 @@ async fn both_planners_count_each_reason() {
         ("TABLE", windowed("k", "HOPPING (SIZE 20 SECONDS, ADVANCE BY 10 SECONDS"), late.clone()),
         ("TABLE", windowed("g", "SESSION (5 SECONDS"), late.clone()),
         ("TABLE", "SELECT g, COUNT(*) AS n FROM u GROUP BY g".to_owned(), "null_key=2".to_owned()),
-        (
-            "TABLE",
-            "SELECT g, COUNT(*) AS n FROM s GROUP BY 1".to_owned(),
-            format!("{invalid} null_key=1"),
-        ),
         // Only the table's record is dropped. A NULL join key matches nothing.
         (
             "STREAM",
@@ -186,14 +181,15 @@ async fn join_of_two_streams_counts_rows_whose_window_has_closed() {
 }
 
 #[tokio::test]
-async fn standard_query_counts_late_rows_and_rows_that_it_cannot_write() {
+async fn view_counts_late_rows_and_rows_that_it_cannot_write() {
     let sql = SqlNode::start().await;
-    let windows = "CREATE STREAM counts AS SELECT window_end, COUNT(*) AS n \
+    let windows = "CREATE MATERIALIZED VIEW counts AS SELECT window_end, COUNT(*) AS n \
                    FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '10' SECONDS)) \
-                   GROUP BY window_start, window_end;";
-    let id = sql.start_query(&format!("{STREAM} {windows}")).await.expect("the query starts");
-    let texts = "CREATE STREAM texts WITH (VALUE_FORMAT='KAFKA') AS \
-                 SELECT k, RPAD(g, 2000000, 'x') AS g FROM (SELECT * FROM s) WHERE g = 'large';";
+                   GROUP BY window_start, window_end EMIT FINAL;";
+    let stream = STREAM.replace("t BIGINT", "t BIGINT, WATERMARK FOR t AS t - INTERVAL '1' SECOND");
+    let id = sql.start_query(&format!("{stream} {windows}")).await.expect("the query starts");
+    let texts = "CREATE MATERIALIZED VIEW texts AS \
+                 SELECT k, RPAD(g, 2000000, 'x') AS g FROM s WHERE g = 'large';";
     let texts = sql.start_query(texts).await.expect("the query starts");
     sql.produce(vec![row("s", Some("large"), 5), row("s", None, 95)]).await.expect("written");
     let is_closed = || async { Ok(sql.consume("COUNTS").await?.pop()) };

@@ -21,7 +21,7 @@ async fn query_fails_before_it_exhausts_the_memory_of_its_process() {
         format!("SELECT {large} FROM s ORDER BY v;"),
         "SELECT LEN(LPAD(k, 100000000, 'x')) FROM s EMIT CHANGES;".to_owned(),
         format!("SELECT v, LEN(MAX({large})) FROM s GROUP BY v EMIT CHANGES;"),
-        format!("SELECT v, LEN(MAX({large})) FROM s GROUP BY 1 EMIT CHANGES;"),
+        format!("SUBSCRIBE (SELECT v, LEN(MAX({large})) FROM s GROUP BY v);"),
     ] {
         let error = sql.rows(&query).await.map(drop).expect_err("the query is too large");
         let message = "together need more than 204800000 bytes";

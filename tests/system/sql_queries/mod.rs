@@ -8,6 +8,7 @@ mod deployment;
 mod dropped_rows;
 mod generated;
 mod inserts;
+mod languages;
 #[cfg(target_os = "linux")]
 mod memory;
 mod notices;

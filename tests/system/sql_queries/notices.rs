@@ -25,26 +25,17 @@ async fn continuous_query_that_can_omit_rows_has_one_warning() {
     {
         create(&sql, kind, name, partitions).await;
     }
-    let causes = ["partitioner", "arrive later", "idle partition"];
-    let windows = "SELECT window_start, window_end, COUNT(*) AS n \
-                   FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ROWTIME), INTERVAL '1' MINUTE)) \
-                   GROUP BY window_start, window_end";
+    let causes = ["partitioner", "arrive later"];
     let lookup = |table| format!("SELECT s.k, t.v FROM s JOIN {table} t ON s.k = t.k");
     let tables = "SELECT t.k, u.v FROM t JOIN u ON t.k = u.k";
     for (statement, expected) in [
-        ("CREATE STREAM a AS SELECT * FROM s;".to_owned(), [false; 3]),
-        (format!("CREATE STREAM b AS {};", lookup("t")), [true, true, false]),
-        (format!("CREATE STREAM c AS {};", lookup("other")), [false, true, false]),
-        (format!("CREATE TABLE d AS {tables};"), [true, false, false]),
-        (format!("SET 'ksql.repartition.sources'='true'; CREATE TABLE e AS {tables};"), [false; 3]),
-        (format!("SET 'ottla.sql.standard'='false'; CREATE TABLE f AS {tables};"), [false; 3]),
-        (format!("{} EMIT CHANGES LIMIT 0;", lookup("t")), [true, true, false]),
-        (format!("{};", lookup("t")), [false; 3]),
-        (format!("{windows} EMIT CHANGES LIMIT 0;"), [false, false, true]),
-        (
-            format!("SET 'ottla.sql.watermark.idle.ms'='-1'; {windows} EMIT CHANGES LIMIT 0;"),
-            [false; 3],
-        ),
+        ("CREATE STREAM a AS SELECT * FROM s;".to_owned(), [false; 2]),
+        (format!("CREATE STREAM b AS {};", lookup("t")), [true, true]),
+        (format!("CREATE STREAM c AS {};", lookup("other")), [false, true]),
+        (format!("CREATE TABLE d AS {tables};"), [true, false]),
+        (format!("SET 'ksql.repartition.sources'='true'; CREATE TABLE e AS {tables};"), [false; 2]),
+        (format!("{} EMIT CHANGES LIMIT 0;", lookup("t")), [true, true]),
+        (format!("{};", lookup("t")), [false; 2]),
     ] {
         let (_, errors) = sql.prompt(&statement);
         assert_eq!(causes.map(|cause| errors.contains(cause)), expected, "{statement}: {errors}");

@@ -165,7 +165,6 @@ async fn refusals_name_their_cause() {
     let top = format!("SET '{memory}' = '50000'; SELECT v FROM s ORDER BY v LIMIT 1;");
     assert_eq!(answer(&sql, &top).await, json!([[0]]));
     for (query, message) in [
-        ("SET 'ottla.sql.standard' = 'false'; SELECT * FROM t;", "isn't queryable"),
         ("SELECT k, SUM(typo) FROM s GROUP BY k;", "'TYPO' cannot be resolved"),
         ("SELECT * FROM s LIMIT -1;", "negative integers in the LIMIT clause"),
     ] {

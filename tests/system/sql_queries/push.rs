@@ -163,7 +163,7 @@ async fn partition_that_is_added_while_the_query_runs_is_read() {
 }
 
 #[tokio::test]
-async fn foreign_key_join_of_windowed_tables_is_rejected_without_standard_sql() {
+async fn foreign_key_join_of_windowed_tables_is_rejected() {
     let sql = SqlNode::start().await;
     for name in ["l", "r"] {
         let statement = format!(
@@ -173,17 +173,17 @@ async fn foreign_key_join_of_windowed_tables_is_rejected_without_standard_sql() 
         sql.execute(&statement).await.expect("creation succeeds");
     }
     let query = "SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;";
-    let started = sql.select(&format!("SET 'ottla.sql.standard' = 'false'; {query}")).await;
+    let started = sql.select(query).await;
     let error = started.map(drop).expect_err("should be rejected");
     assert!(error.contains("not supported on windowed tables"), "{error}");
 }
 
 #[tokio::test]
-async fn standard_query_sends_tombstones_and_ends_at_its_limit() {
+async fn subscription_sends_tombstones_and_ends_at_its_limit() {
     let sql = SqlNode::start_with("").await;
     create(&sql, "TABLE", "t", 2).await;
     sql.produce(vec![record("t", 1, START_MS, "a", "5")]).await.expect("the write succeeds");
-    let query = "SELECT k, v FROM (SELECT * FROM t WHERE v > 0) EMIT CHANGES LIMIT 2;";
+    let query = "SUBSCRIBE (SELECT k, v FROM t WHERE v > 0) LIMIT 2;";
     let mut result = sql.select(query).await.expect("startup succeeds");
     let change = result.next().await.expect("the existing row is read").expect("a row");
     assert_eq!(change.columns, [json!("a"), json!(5)]);
@@ -195,19 +195,20 @@ async fn standard_query_sends_tombstones_and_ends_at_its_limit() {
 }
 
 #[tokio::test]
-async fn standard_query_joins_new_records_of_all_partitions_with_the_whole_table() {
+async fn subscription_joins_new_records_of_all_partitions_with_the_whole_table() {
     let sql = SqlNode::start_with("").await;
     create(&sql, "TABLE", "t", 3).await;
     create(&sql, "STREAM", "s", 1).await;
     sql.produce(backlog("t", 3)).await.expect("the write succeeds");
     sql.produce(backlog("s", 1)).await.expect("the write succeeds");
-    let query = "SELECT s.v, t.v FROM s JOIN t ON s.k = t.k AND s.v <= t.v EMIT CHANGES";
-    let earliest = format!("SET 'auto.offset.reset' = 'earliest'; {query} LIMIT {RECORDS};");
-    let rows = sql.rows(&earliest).await.expect("all matches");
-    assert!(rows.iter().all(|row| row[0] == row[1]));
+    let query = "SUBSCRIBE (SELECT s.v, t.v FROM s JOIN t FOR SYSTEM_TIME AS OF s.ROWTIME AS t
+                 ON s.k = t.k AND s.v <= t.v);";
+    let mut result = sql.select(query).await.expect("startup succeeds");
+    for _ in 0..RECORDS {
+        let row = result.next().await.expect("all matches").expect("a row").columns;
+        assert_eq!(row[0], row[1]);
+    }
 
-    let latest = format!("{query};");
-    let mut result = sql.select(&latest).await.expect("startup succeeds");
     let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
     sql.admin.create_partitions(&[addition], false).await.expect("added");
     let new = record("s", 1, START_MS + RECORDS * 1000, "k11", "-1");
@@ -216,11 +217,29 @@ async fn standard_query_joins_new_records_of_all_partitions_with_the_whole_table
     assert_eq!(change.columns, [json!(-1), json!(RECORDS - 1)]);
 }
 
+/// Creates a stream with two partitions and a watermark.
+async fn create_timed(sql: &SqlNode, name: &str) {
+    let statement = format!(
+        "CREATE STREAM {name} (k STRING KEY, v BIGINT, WATERMARK FOR ROWTIME AS ROWTIME - INTERVAL '1' SECOND) \
+         WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='DELIMITED', PARTITIONS=2);"
+    );
+    sql.execute(&statement).await.expect("creation succeeds");
+}
+
+/// Returns a subscription to the sum of a stream's first window.
+fn first_sum(name: &str, idle_ms: i64) -> String {
+    format!(
+        "SET 'ottla.sql.watermark.idle.ms' = '{idle_ms}';
+         SUBSCRIBE (SELECT SUM(v) FROM TABLE(TUMBLE(TABLE {name}, DESCRIPTOR(ROWTIME), INTERVAL '1' MINUTE))
+           GROUP BY window_start, window_end EMIT FINAL) LIMIT 1;"
+    )
+}
+
 #[tokio::test]
-async fn window_of_a_standard_query_waits_for_an_open_transaction() {
+async fn window_of_a_subscription_waits_for_an_open_transaction() {
     let sql = SqlNode::start().await;
     for name in ["s", "control"] {
-        create(&sql, "STREAM", name, 2).await;
+        create_timed(&sql, name).await;
         let records = [0, 600_000].map(|delay| record(name, 0, START_MS + delay, "k", "1"));
         sql.produce(records.into()).await.expect("the write succeeds");
     }
@@ -228,15 +247,9 @@ async fn window_of_a_standard_query_waits_for_an_open_transaction() {
     producer.begin_transaction().expect("no transaction is open");
     let delivery = producer.send(record("s", 1, START_MS, "k", "10")).await;
     delivery.expect("the record is queued").await.expect("the write succeeds");
-    let query = |name: &str, idle_ms: i64| {
-        format!(
-            "SET 'ottla.sql.watermark.idle.ms' = '{idle_ms}'; SELECT SUM(v) FROM (SELECT * FROM {name})
-             WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k EMIT FINAL LIMIT 1;"
-        )
-    };
-    let mut result = sql.select(&query("s", 0)).await.expect("startup succeeds");
+    let mut result = sql.select(&first_sum("s", 0)).await.expect("startup succeeds");
     // Without a transaction, even a later query with a longer idle time closes its window.
-    assert_eq!(sql.rows(&query("control", 1000)).await, Ok(vec![vec![json!(1)]]));
+    assert_eq!(sql.rows(&first_sum("control", 1000)).await, Ok(vec![vec![json!(1)]]));
     producer.commit_transaction().await.expect("the commit succeeds");
     let row = result.next().await.expect("the query runs").expect("a row");
     assert_eq!(row.columns, [json!(11)]);
@@ -245,7 +258,7 @@ async fn window_of_a_standard_query_waits_for_an_open_transaction() {
 #[tokio::test]
 async fn idle_partition_does_not_wait_until_the_others_are_fully_read() {
     let sql = SqlNode::start().await;
-    create(&sql, "STREAM", "s", 2).await;
+    create_timed(&sql, "s").await;
     let at = |delay: i64| record("s", 0, START_MS + delay, "k", "1");
     sql.produce(vec![at(0), at(600_000)]).await.expect("the write succeeds");
     // An open transaction acts as a backlog that does not end.
@@ -253,20 +266,18 @@ async fn idle_partition_does_not_wait_until_the_others_are_fully_read() {
     producer.begin_transaction().expect("no transaction is open");
     let delivery = producer.send(at(600_000)).await;
     delivery.expect("the record is queued").await.expect("the write succeeds");
-    let query = "SET 'ottla.sql.watermark.idle.ms' = '1000'; SELECT SUM(v) FROM (SELECT * FROM s)
-                 WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k EMIT FINAL LIMIT 1;";
-    assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(1)]]));
+    assert_eq!(sql.rows(&first_sum("s", 1000)).await, Ok(vec![vec![json!(1)]]));
     producer.commit_transaction().await.expect("the transaction is still open");
 }
 
 #[tokio::test]
-async fn standard_join_follows_a_table_that_grows_or_is_recreated() {
+async fn subscription_follows_a_table_that_grows_or_is_recreated() {
     let sql = SqlNode::start().await;
     create(&sql, "TABLE", "t", 1).await;
     create(&sql, "STREAM", "s", 1).await;
     // Slow fetches let the query see a high watermark before the records below it.
     let query = "SET 'fetch.min.bytes' = '100000';
-                 SELECT t.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;";
+                 SUBSCRIBE (SELECT t.v FROM s LEFT JOIN t FOR SYSTEM_TIME AS OF s.ROWTIME AS t ON s.k = t.k);";
     let mut result = sql.select(query).await.expect("startup succeeds");
     let mut assert_joins = async |partition: i32, key: &'static str, time: i64| {
         for (topic, partition) in [("t", partition), ("s", 0)] {
@@ -315,7 +326,7 @@ async fn stream_that_is_recreated_while_a_table_loads_is_read_from_the_beginning
     }
     let query = format!(
         "{SLOW_FETCHES} SET 'auto.offset.reset' = 'latest';
-         SELECT s.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;"
+         SELECT s.v FROM s LEFT JOIN t ON s.k = t.k EMIT CHANGES;"
     );
     let mut result = sql.select(&query).await.expect("startup succeeds");
     recreate(&sql, "STREAM", "s").await;
@@ -346,10 +357,15 @@ async fn pull_query_fails_if_its_topic_is_deleted_or_recreated() {
 async fn protobuf_sink_without_a_registry_needs_a_representation_only_for_an_existing_topic() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
-    let statement =
-        "CREATE STREAM r WITH (VALUE_FORMAT='PROTOBUF_NOSR') AS SELECT * FROM (SELECT * FROM s);";
-    sql.execute(statement).await.expect("the topic is new");
-    sql.execute("DROP STREAM r;").await.expect("dropped");
-    let error = sql.execute(statement).await.expect_err("the topic exists");
+    create(&sql, "STREAM", "old", 1).await;
+    sql.execute("DROP STREAM old;").await.expect("dropped");
+    let view = |name: &str| {
+        format!(
+            "CREATE MATERIALIZED VIEW {name} WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='PROTOBUF_NOSR') \
+             AS SELECT * FROM s;"
+        )
+    };
+    sql.execute(&view("fresh")).await.expect("the topic is new");
+    let error = sql.execute(&view("old")).await.expect_err("the topic exists");
     assert!(error.contains("VALUE_PROTOBUF_NULLABLE_REPRESENTATION"), "{error}");
 }

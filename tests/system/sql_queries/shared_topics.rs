@@ -37,7 +37,7 @@ async fn each_source_has_its_own_columns() {
 }
 
 #[tokio::test]
-async fn different_keys_or_timestamps_need_a_standard_query() {
+async fn different_keys_or_timestamps_need_postgresqls_language() {
     let sql = SqlNode::start().await;
     let statements = format!(
         "CREATE STREAM plain (k STRING KEY, v BIGINT) WITH ({TOPIC}); \
@@ -47,8 +47,7 @@ async fn different_keys_or_timestamps_need_a_standard_query() {
     sql.execute(&statements).await.expect("creation succeeds");
     for (other, difference) in [("numbered", "keys"), ("timed", "TIMESTAMP columns")] {
         let query = format!(
-            "SET 'ottla.sql.standard'='false'; \
-             CREATE STREAM pairs AS SELECT * FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v;"
+            "CREATE STREAM pairs AS SELECT * FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v;"
         );
         let error = sql.execute(&query).await.expect_err(&query);
         assert!(error.contains(&format!("with different {difference}")), "{error}");
@@ -60,7 +59,7 @@ async fn different_keys_or_timestamps_need_a_standard_query() {
     sql.produce(records.into()).await.expect("the write succeeds");
     for (other, key) in [("numbered", json!(0x6161_6161)), ("timed", json!("bbbb"))] {
         let query = format!(
-            "SELECT o.k FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v EMIT CHANGES LIMIT 1;"
+            "SELECT o.k FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v ORDER BY 1 LIMIT 1;"
         );
         assert_eq!(sql.rows(&query).await, Ok(vec![vec![key]]), "{query}");
     }

@@ -128,15 +128,12 @@ async fn names_match_exactly_and_then_ignoring_case_but_never_hidden_topics() {
         ("SELECT * FROM __own;", "__OWN does not exist."),
         ("SELECT * FROM secrets;", "SECRETS does not exist."),
         ("SELECT * FROM `_confluent-ksql-default__command_topic`;", "does not exist."),
-        ("SET 'ottla.sql.standard'='false'; SELECT * FROM both;", "BOTH does not exist."),
     ] {
         let error = sql.rows(query).await.expect_err(query);
         assert!(error.contains(expected), "{query}: {error}");
     }
-    for statement in ["DESCRIBE secrets;", "SET 'ottla.sql.standard'='false'; DESCRIBE both;"] {
-        let error = sql.execute(statement).await.expect_err(statement);
-        assert!(error.contains("Could not find STREAM/TABLE"), "{error}");
-    }
+    let error = sql.execute("DESCRIBE secrets;").await.expect_err("the topic is hidden");
+    assert!(error.contains("Could not find STREAM/TABLE"), "{error}");
 }
 
 #[tokio::test]

@@ -9,12 +9,11 @@ use harness::wait::{WAIT_TIMEOUT, retry, until_true};
 use super::server::{SQL_PORT, START_MS};
 
 const CONSOLE_PORT: u16 = 8090;
-const SOURCE: &str = "CREATE STREAM s (k STRING KEY, t BIGINT) \
-                      WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=2, TIMESTAMP='t');";
-const COUNTS: &str = "SET 'ottla.sql.watermark.idle.ms'='-1'; \
-                      CREATE STREAM counts AS SELECT k, window_end, COUNT(*) AS n \
+const SOURCE: &str = "CREATE STREAM s (k STRING KEY, t BIGINT, WATERMARK FOR t AS t - INTERVAL '1' SECOND) \
+                      WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=2);";
+const COUNTS: &str = "CREATE MATERIALIZED VIEW counts AS SELECT k, window_end, COUNT(*) AS n \
                       FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '10' SECONDS)) \
-                      GROUP BY k, window_start, window_end;";
+                      GROUP BY k, window_start, window_end EMIT FINAL;";
 /// A key for each partition of the source.
 const KEYS: [&str; 2] = ["a", "d"];
 const ALL_TASKS: &str = "Tasks included: 2 of 2\n";
@@ -54,13 +53,11 @@ fn the_watermark_and_late_rows_cover_all_servers_and_survive_moves_and_restarts(
         .set("ottla.console.listener", console)
         .set("ottla.console.sql.url", format!("http://{host}:{SQL_PORT}"));
     let node = setup.start();
-    // Under at-least-once, a row that is repeated after the crash would also be late.
     let settings = format!(
         "bootstrap.servers={}
          ksql.streams.state.dir=state
          ksql.streams.commit.interval.ms=100
          ksql.streams.heartbeat.interval.ms=200
-         ksql.streams.processing.guarantee=exactly_once_v2
          ksql.server.command.response.timeout.ms=60000",
         node.address
     );
@@ -94,7 +91,7 @@ fn the_watermark_and_late_rows_cover_all_servers_and_survive_moves_and_restarts(
     }
     retry(WAIT_TIMEOUT, || {
         let (_, page) =
-            request(console, "GET", "/queries?id=CSAS_COUNTS_1", "").unwrap_or_default();
+            request(console, "GET", "/queries?id=VIEW_COUNTS_1", "").unwrap_or_default();
         if page.contains("13:00:30.000") && page.contains("2 of 2") { Ok(()) } else { Err(page) }
     });
 

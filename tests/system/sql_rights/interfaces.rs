@@ -169,14 +169,14 @@ impl Client {
     }
 }
 
-fn open(address: SocketAddrV4) -> TcpStream {
+pub fn open(address: SocketAddrV4) -> TcpStream {
     let socket = TcpStream::connect(address).expect("the server listens");
     socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     socket.set_nodelay(true).expect("a socket");
     socket
 }
 
-fn write_message(socket: &mut TcpStream, kind: &[u8], content: &[u8]) {
+pub fn write_message(socket: &mut TcpStream, kind: &[u8], content: &[u8]) {
     let length = u32::try_from(content.len() + 4).expect("a short message").to_be_bytes();
     socket.write_all(&[kind, &length, content].concat()).expect("the message is sent");
 }
@@ -191,7 +191,7 @@ fn read_message(socket: &mut TcpStream) -> (u8, Vec<u8>) {
 }
 
 /// Reads PostgreSQL's messages up to `ReadyForQuery`, and sends one row if the server asks for rows.
-fn read_until_ready(socket: &mut TcpStream) -> Response {
+pub fn read_until_ready(socket: &mut TcpStream) -> Response {
     let mut response = Response { is_ok: true, text: String::new() };
     loop {
         let (kind, content) = read_message(socket);

@@ -3,7 +3,7 @@
 mod cases;
 mod deployment;
 mod generated;
-mod interfaces;
+pub mod interfaces;
 mod oracle;
 
 use std::fs;

@@ -12,15 +12,17 @@ use std::time::{Duration, Instant};
 
 /// The rows and the watermark pass through a repartition topic.
 const SCRIPT: &str = "
-CREATE STREAM events (page BIGINT, time_ms BIGINT)
-  WITH (KAFKA_TOPIC='events', FORMAT='JSON', TIMESTAMP='time_ms');
-CREATE STREAM results AS
+CREATE STREAM events (page BIGINT, time_ms BIGINT,
+    WATERMARK FOR time_ms AS time_ms - INTERVAL '1' SECOND)
+  WITH (KAFKA_TOPIC='events', FORMAT='JSON');
+CREATE MATERIALIZED VIEW results AS
   SELECT page, UNIX_TIMESTAMP(window_end) AS end_ms, COUNT(*) AS clicks
   FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(time_ms), INTERVAL '1' SECOND))
-  GROUP BY page, window_start, window_end;
+  GROUP BY page, window_start, window_end
+  EMIT FINAL;
 ";
 const WINDOW_MS: u64 = 1000;
-/// The default of `ottla.sql.watermark.delay.ms`.
+/// The watermark's delay.
 const DELAY_MS: u64 = 1000;
 const WINDOWS: u64 = 100;
 /// Enough keys to reach every partition.

@@ -10,19 +10,23 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const SCRIPT: &str = "
-CREATE STREAM events (id BIGINT, visitor BIGINT, previous BIGINT)
+CREATE STREAM events (id BIGINT, visitor BIGINT, previous BIGINT,
+    WATERMARK FOR ROWTIME AS ROWTIME - INTERVAL '1' SECOND)
   WITH (KAFKA_TOPIC='events', FORMAT='JSON');
-CREATE STREAM hops AS
+CREATE MATERIALIZED VIEW hops AS
   SELECT visitor, window_end, COUNT(*) AS clicks
   FROM TABLE(HOP(TABLE events, DESCRIPTOR(ROWTIME), INTERVAL '10' SECOND, INTERVAL '30' SECOND))
-  GROUP BY visitor, window_start, window_end;
-CREATE STREAM visits AS
+  GROUP BY visitor, window_start, window_end
+  EMIT FINAL;
+CREATE MATERIALIZED VIEW visits AS
   SELECT visitor, window_end, COUNT(*) AS clicks
   FROM TABLE(SESSION(TABLE events PARTITION BY visitor, DESCRIPTOR(ROWTIME), INTERVAL '30' SECOND))
-  GROUP BY visitor, window_start, window_end;
-CREATE STREAM paths AS
+  GROUP BY visitor, window_start, window_end
+  EMIT FINAL;
+CREATE MATERIALIZED VIEW paths AS
   SELECT a.id AS id, b.id AS next_id FROM events a LEFT JOIN events b
-  ON a.id = b.previous AND b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + INTERVAL '30' SECOND;
+  ON a.id = b.previous AND b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + INTERVAL '30' SECOND
+  EMIT FINAL;
 ";
 const EVENTS_PER_VISITOR: u64 = 2;
 const RESULTS_PER_VISITOR: [(&str, u64); 3] =

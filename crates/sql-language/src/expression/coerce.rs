@@ -8,7 +8,7 @@ use ottla_java::decimal::Decimal;
 use super::cast::{convert, parse_boolean};
 use super::{Compiler, TypedExpr};
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState};
 use crate::functions::signature::{widens, wider};
 use crate::parser::syntax::Expr;
 use crate::stack::ensure_stack;
@@ -91,9 +91,7 @@ impl Compiler<'_> {
         if let Some(wider) = common_type(&common, &kind).filter(|_| !is_text || common == kind) {
             return Ok(Some(wider));
         }
-        refuse!(
-            "operator does not exist: {common} = {kind} ({item})\nHint: You might need to add explicit type casts."
-        )
+        Err(no_common_type(&common, &kind, item))
     }
 
     /// Widens the common type for a nested item. Errors report the enclosing types.
@@ -105,11 +103,14 @@ impl Compiler<'_> {
         item: &Expr,
     ) -> Result<Option<SqlType>> {
         ensure_stack(|| self.widen(common, inner)).or_else(|error| {
-            if !error.message.starts_with("operator does not exist") {
+            if error.hint.as_deref() != Some(CAST_HINT) {
                 return Err(error);
             }
-            let kind = self.compile_item(item)?.kind.map_or_else(|| "null".to_owned(), |kind| kind.to_string());
-            refuse!("operator does not exist: {outer} = {kind} ({item})\nHint: You might need to add explicit type casts.")
+            let kind = self
+                .compile_item(item)?
+                .kind
+                .map_or_else(|| "null".to_owned(), |kind| kind.to_string());
+            Err(no_common_type(outer, &kind, item))
         })
     }
 
@@ -143,7 +144,7 @@ impl Compiler<'_> {
                 parts
             }
             (Expr::Literal(value), _) => {
-                let value = coerce_literal(value, kind).map_err(Error::new)?;
+                let value = coerce_literal(value, kind)?;
                 return Ok(TypedExpr::literal(Some(kind.clone()), value));
             }
             _ => {
@@ -155,36 +156,47 @@ impl Compiler<'_> {
     }
 }
 
+const CAST_HINT: &str = "Hint: You might need to add explicit type casts.";
+
+fn no_common_type(common: &SqlType, kind: &impl std::fmt::Display, item: &Expr) -> Error {
+    Error::new(format!("operator does not exist: {common} = {kind} ({item})"))
+        .with_state(SqlState::UndefinedFunction)
+        .with_hint(CAST_HINT)
+}
+
+/// Returns the error for a literal that is no value of a type.
+fn invalid_literal(value: &impl std::fmt::Display, kind: &SqlType) -> Error {
+    let is_time = matches!(kind, SqlType::Date | SqlType::Time | SqlType::Timestamp);
+    let state =
+        if is_time { SqlState::InvalidDatetimeFormat } else { SqlState::InvalidTextRepresentation };
+    Error::new(format!("invalid input syntax for type {}: \"{value}\".", kind.base_type_name()))
+        .with_state(state)
+}
+
 /// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
-fn coerce_literal(value: &Datum, kind: &SqlType) -> std::result::Result<Datum, String> {
-    let invalid =
-        || format!("invalid input syntax for type {}: \"{value}\".", kind.base_type_name());
+fn coerce_literal(value: &Datum, kind: &SqlType) -> Result<Datum> {
+    let invalid = || invalid_literal(value, kind);
     match (value, kind) {
         (Datum::String(text), SqlType::Boolean) => {
             parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
         }
         (Datum::String(_), _) => convert(value, kind).map_err(|_| invalid()),
-        _ => convert(value, kind),
+        _ => convert(value, kind).map_err(Error::new),
     }
 }
 
 /// Converts a string literal so that it can be compared with a value of type `other`.
 pub(super) fn adapted_literal(text: &str, other: &SqlType) -> Result<TypedExpr> {
     let kind = text_type(text, other)?;
-    let value = coerce_literal(&Datum::string(text), &kind).map_err(Error::new)?;
+    let value = coerce_literal(&Datum::string(text), &kind)?;
     Ok(TypedExpr::literal(Some(kind), value))
 }
 
 /// Returns the common type of a string literal and items of type `common`.
 fn text_type(text: &str, common: &SqlType) -> Result<SqlType> {
-    let invalid = || {
-        Error::new(format!(
-            "invalid input syntax for type {}: \"{text}\".",
-            common.base_type_name()
-        ))
-    };
+    let invalid = || invalid_literal(&text, common);
     if !common.is_numeric() {
-        coerce_literal(&Datum::string(text), common).map_err(|_| invalid())?;
+        coerce_literal(&Datum::string(text), common)?;
         return Ok(common.clone());
     }
     let number = Decimal::parse(text.trim()).ok_or_else(invalid)?;

@@ -145,7 +145,7 @@ impl Compiler<'_> {
                 if let Some(from) =
                     inner.kind.as_ref().filter(|from| !cast::is_supported(from, kind, self.rules))
                 {
-                    refuse!("Cast of {from} to {kind} is not supported");
+                    refuse!(FeatureNotSupported, "Cast of {from} to {kind} is not supported");
                 }
                 Ok(null_on_error(self.memory_limit.apply_to(self.convert(inner, kind.clone())?)))
             }
@@ -167,7 +167,11 @@ impl Compiler<'_> {
             let known = fields.iter().map(|(field, _)| &field[..]);
             let hint = ottla_java::similar::nearest(name, known)
                 .map(|suggestion| format!(" Did you mean {suggestion}?"));
-            refuse!("Could not find field '{name}' in '{inner}'.{}", hint.unwrap_or_default());
+            refuse!(
+                UndefinedColumn,
+                "Could not find field '{name}' in '{inner}'.{}",
+                hint.unwrap_or_default()
+            );
         };
         let kind = fields[index].1.clone();
         Ok(TypedExpr::new(kind, move |scope| match (typed.eval)(scope)? {

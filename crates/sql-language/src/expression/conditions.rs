@@ -47,7 +47,11 @@ impl Compiler<'_> {
         let first = self.adapt(first, right, &second)?;
         match (&first.kind, &second.kind) {
             (Some(a), Some(b)) if !is_comparable(operator, a, b, self.rules) => {
-                refuse!("Cannot compare {left} ({a}) to {right} ({b}) with {}.", operator.name());
+                refuse!(
+                    UndefinedFunction,
+                    "Cannot compare {left} ({a}) to {right} ({b}) with {}.",
+                    operator.name()
+                );
             }
             (Some(_), Some(_)) => {}
             _ if matches!(operator, Comparison::Distinct | Comparison::NotDistinct) => {}
@@ -86,13 +90,10 @@ impl Compiler<'_> {
                     .ok_or_else(|| Error::new(format!("Failed to parse timestamp '{text}'")))?;
                 Ok(TypedExpr::literal(Some(SqlType::Bigint), Datum::Bigint(instant)))
             }
-            (_, Some(SqlType::Date | SqlType::Timestamp), _)
-                if is_time_number && self.has_extensions() =>
-            {
-                Ok(self.strict_call(SqlType::Bigint, vec![operand], |values| {
+            (_, Some(SqlType::Date | SqlType::Timestamp), _) if is_time_number => Ok(self
+                .strict_call(SqlType::Bigint, vec![operand], |values| {
                     Ok(epoch_ms(&values[0]).map_or(Datum::Null, Datum::Bigint))
-                }))
-            }
+                })),
             (Some(text), _, Some(kind))
                 if self.is_standard()
                     && (kind.is_numeric()
@@ -266,8 +267,7 @@ impl Compiler<'_> {
         let mut kind = results.iter().find_map(|result| result.kind.clone());
         let differs = |result: &TypedExpr| result.kind.is_some() && result.kind != kind;
         if let Some(index) = results.iter().position(differs) {
-            let common = self.has_extensions().then(|| self.coerce_to_common_type(&values).ok());
-            let Some(common) = common.flatten() else {
+            let Ok(common) = self.coerce_to_common_type(&values) else {
                 return Err(case_mismatch(
                     whens.get(index),
                     kind.as_ref(),

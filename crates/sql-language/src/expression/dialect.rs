@@ -9,19 +9,14 @@ use std::sync::Arc;
 
 use super::memory::TOO_LARGE;
 use super::supervisor::CANCELED;
-use super::{Compiler, Form, Scope, TypedExpr, is_enabled};
+use super::{Compiler, Form, Scope, TypedExpr};
 use crate::datum::Datum;
-use crate::rules::{Rules, STANDARD_SETTING};
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
     pub(super) fn is_standard(&self) -> bool {
         self.rules == Rules::Standard
-    }
-
-    /// Returns true if an expression may be accepted although ksqlDB rejects it.
-    pub(super) fn has_extensions(&self) -> bool {
-        self.is_standard() || is_enabled(self.settings, STANDARD_SETTING)
     }
 
     /// Wraps an operand. Under ksqlDB's rules, NULL fails with `message`.

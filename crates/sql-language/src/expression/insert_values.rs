@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::cast::convert;
 use super::{Compiler, Scope};
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::parser::syntax::Expr;
 use crate::rules::Rules;
 use crate::types::SqlType;
@@ -33,13 +33,14 @@ impl Compiler<'_> {
             _ => "",
         };
         refuse!(
+            DatatypeMismatch,
             "Expected type {kind} for field `{column}` but got {}({value}){hint}",
             value.base_type_name()
         )
     }
 
     fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
-        if item.any(&|part| matches!(part, Expr::Cast(..))) {
+        if !self.is_standard() && item.any(&|part| matches!(part, Expr::Cast(..))) {
             // Under ksqlDB's rules, a cast to an integer wraps around instead of failing.
             let mut standard = Compiler::new(&[], self.functions, self.settings);
             standard.rules = Rules::Standard;
@@ -58,7 +59,8 @@ impl Compiler<'_> {
         let held_bytes = Cell::new(0);
         let scope = Scope { on_error: Some(&on_error), ..Scope::new([][..].into(), &held_bytes) };
         let value = (compiled.eval)(scope);
-        failure.get().cloned().map_or(value, Err).map_err(Error::new)
+        let value = failure.get().cloned().map_or(value, Err);
+        value.map_err(|message| Error::new(message).with_state(SqlState::DataException))
     }
 
     /// Evaluates an item as type `kind`, or returns `None` if it does not fit. Nested elements are

@@ -42,11 +42,13 @@ impl Compiler<'_> {
     ) -> Result<TypedExpr> {
         let Expr::Lambda(names, body) = lambda else {
             refuse!(
+                UndefinedFunction,
                 "Function '{function}' does not accept parameters: expected a lambda, but was {lambda}"
             );
         };
         if names.len() != kinds.len() {
             refuse!(
+                UndefinedFunction,
                 "Function '{function}' does not accept parameters: the lambda {lambda} has {} variables instead of {}",
                 names.len(),
                 kinds.len()
@@ -63,7 +65,7 @@ impl Compiler<'_> {
     pub(super) fn higher_order(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
         let function = name.to_lowercase();
         let Some(first) = arguments.first() else {
-            refuse!("Function '{function}' does not accept parameters ().");
+            refuse!(UndefinedFunction, "Function '{function}' does not accept parameters ().");
         };
         let collection = self.compile_expression(first)?;
         match (name, &collection.kind, arguments) {
@@ -101,7 +103,10 @@ impl Compiler<'_> {
             (_, kind, _) => {
                 let kind = kind.as_ref().map_or_else(|| "null".to_owned(), SqlType::to_string);
                 let rest = ", LAMBDA".repeat(arguments.len() - 1);
-                refuse!("Function '{function}' does not accept parameters ({kind}{rest}).")
+                refuse!(
+                    UndefinedFunction,
+                    "Function '{function}' does not accept parameters ({kind}{rest})."
+                )
             }
         }
     }

@@ -65,9 +65,7 @@ impl Compiler<'_> {
     ) -> Result<TypedExpr> {
         let left = self.compile_expression(left)?;
         let mut right = self.compile_expression(right)?;
-        if self.has_extensions()
-            && let Some(typed) = self.temporal_arithmetic(operator, &left, &right)?
-        {
+        if let Some(typed) = self.temporal_arithmetic(operator, &left, &right)? {
             return Ok(typed);
         }
         let (Some(a), Some(b)) = (&left.kind, &right.kind) else {

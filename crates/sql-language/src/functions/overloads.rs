@@ -2,7 +2,7 @@
 
 use super::signature::{ArgumentMatch, Bindings, ParamType, Signature};
 use super::{Overload, ResolvedFunction, ResultType};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::rules::Rules;
 use crate::types::SqlType;
 
@@ -84,7 +84,8 @@ pub fn choose_overload(
             "Function '{name}' does not accept parameters ({}).\nValid alternatives are:\n{}",
             list(),
             alternatives()
-        )));
+        ))
+        .with_state(SqlState::UndefinedFunction));
     };
     candidates.retain(|(rank, ..)| *rank == best);
     if rules == Rules::Standard {
@@ -99,7 +100,7 @@ pub fn choose_overload(
              cast your parameters to one of the supported signatures.\nValid alternatives are:\n{}",
             list(),
             alternatives()
-        )));
+        )).with_state(SqlState::AmbiguousFunction));
     }
     let (_, index, bindings) = candidates.remove(0);
     Ok((index, bindings))

@@ -5,7 +5,7 @@ use ottla_java::decimal::Decimal;
 use super::syntax::{Arithmetic, Expr, Location, SubqueryKind};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::time;
 use crate::types::SqlType;
 
@@ -147,7 +147,10 @@ impl Parser<'_> {
         let is_padded = (is_builtin(self, "CHAR") || is_builtin(self, "CHARACTER"))
             && !self.is_keyword(1, "VARYING");
         if is_padded {
-            refuse!("A cast to CHAR is not supported. Cast to TEXT, and use RPAD to set a length.");
+            refuse!(
+                FeatureNotSupported,
+                "A cast to CHAR is not supported. Cast to TEXT, and use RPAD to set a length."
+            );
         }
         let kind = if is_builtin(self, "INTERVAL") {
             self.next();
@@ -266,6 +269,7 @@ impl Parser<'_> {
                         location,
                         &format!("invalid input syntax for type {word}: \"{text}\""),
                     )
+                    .with_state(SqlState::InvalidDatetimeFormat)
                 })
             }
             "ARRAY" if self.is_symbol(1, "[") => {

@@ -78,6 +78,26 @@ impl Query {
             .or(self.offset.map(|_| ("OFFSET", self.location)))
     }
 
+    /// Names the first clause of ksqlDB's grammar that a pull query cannot have.
+    pub fn clause_beyond_pull_query(&self) -> Option<&'static str> {
+        match self {
+            _ if !self.joins.is_empty() => Some("JOIN"),
+            Self { window: Some(_), .. } => Some("WINDOW"),
+            Self { group_by: Some(_), .. } => Some("GROUP BY"),
+            Self { partition_by: Some(_), .. } => Some("PARTITION BY"),
+            Self { having: Some(_), .. } => Some("HAVING"),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the query has the syntax of a pull query, which only selects from and filters
+    /// one named source.
+    pub fn has_pull_syntax(&self) -> bool {
+        self.emit.is_none()
+            && self.clause_beyond_pull_query().is_none()
+            && !self.has_standard_syntax()
+    }
+
     /// Returns true for the query of a `SUBSCRIBE` statement.
     pub fn is_subscription(&self) -> bool {
         matches!(self.emit, Some(Emit::Subscription { .. }))

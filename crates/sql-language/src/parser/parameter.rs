@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::syntax::Expr;
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
-use crate::error::Result;
+use crate::error::{Result, SqlState};
 use crate::types::SqlType;
 
 /// A parameter of a prepared statement.
@@ -66,7 +66,9 @@ impl Parser<'_> {
             None => {
                 self.position -= 1;
                 let message = format!("Syntax Error\nThere is no parameter {}", token.text);
-                Err(self.error_at(token.location, &message))
+                Err(self
+                    .error_at(token.location, &message)
+                    .with_state(SqlState::UndefinedParameter))
             }
         }
     }

@@ -5,7 +5,7 @@ use ottla_java::similar::nearest;
 use super::cursor::Parser;
 use super::lexer::TokenKind;
 use super::syntax::Location;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::types::SqlType;
 
 /// Memory limit for expanding custom types in one input. A type that refers to another type twice
@@ -155,12 +155,11 @@ impl Parser<'_> {
                 "TIMESTAMP",
             ];
             let known = known.into_iter().chain(self.types.keys().map(String::as_str));
-            let hint =
-                nearest(name, known).map(|suggestion| format!("\nDid you mean {suggestion}?"));
             Error::parse(format!(
-                "Line: {line}, Col: {column}: Cannot resolve unknown type: {name}{}",
-                hint.unwrap_or_default()
+                "Line: {line}, Col: {column}: Cannot resolve unknown type: {name}"
             ))
+            .with_state(SqlState::UndefinedObject)
+            .with_suggestion(nearest(name, known))
         })
     }
 

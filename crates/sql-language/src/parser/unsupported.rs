@@ -5,7 +5,7 @@
 use super::Parser;
 use super::syntax::Location;
 use super::time::WINDOW_HINT;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 
 const RANK_HINT: &str = "Select ROW_NUMBER() in a subquery, and filter it in the outer WHERE.";
 
@@ -19,6 +19,7 @@ const CLAUSES: [([&str; 2], &str, &str); 3] = [
 impl Parser<'_> {
     pub(super) fn unsupported(&self, location: Location, construct: &str, hint: &str) -> Error {
         self.error_at(location, &format!("{construct} is not supported. {hint}"))
+            .with_state(SqlState::FeatureNotSupported)
     }
 
     pub(super) fn is_unsupported_clause(&self) -> bool {

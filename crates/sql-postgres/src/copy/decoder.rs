@@ -10,7 +10,7 @@ use ottla_sql::types::Column;
 
 use super::records::RecordReader;
 use super::{CopyOptions, Header};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::shown_name;
 use crate::values::parse_for_column;
 
@@ -86,7 +86,7 @@ impl RowDecoder {
              'WIN1252'.",
             self.characters.encoding().name()
         );
-        let error = Error::new(code::CHARACTER_NOT_IN_REPERTOIRE, message);
+        let error = Error::new(SqlState::CharacterNotInRepertoire, message);
         Err(self.locate(error, self.records.line(), None))
     }
 
@@ -205,7 +205,7 @@ impl RowDecoder {
 }
 
 fn format_error(message: &str) -> Error {
-    Error::new(code::BAD_COPY_FILE_FORMAT, message)
+    Error::new(SqlState::BadCopyFileFormat, message)
 }
 
 #[cfg(test)]

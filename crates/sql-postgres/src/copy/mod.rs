@@ -7,7 +7,7 @@ mod records;
 use encoding_rs::{Encoding, UTF_8};
 use ottla_sql::parser::Token;
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::{Cursor, translate};
 pub(crate) use decoder::{DecodedRow, RowDecoder};
 pub(crate) use encoder::encode_line;
@@ -144,7 +144,7 @@ impl CopyOptions {
         let is_separator = |byte: u8| [delimiter, b'\r', b'\n'].contains(&byte);
         if is_separator(quote) || null.bytes().any(|byte| is_separator(byte) || byte == quote) {
             let message = "DELIMITER, QUOTE and NULL must have different characters.";
-            return Err(Error::new(code::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::new(SqlState::InvalidParameterValue, message));
         }
         Ok(Self { is_csv, delimiter, quote, null, header, encoding })
     }
@@ -166,7 +166,7 @@ fn character(cursor: &mut Cursor<'_>, option: &str) -> Result<u8> {
     match cursor.value()?.as_bytes() {
         [byte] if !byte.is_ascii_alphanumeric() && !b"\r\n\\.".contains(byte) => Ok(*byte),
         _ => Err(Error::new(
-            code::INVALID_PARAMETER_VALUE,
+            SqlState::InvalidParameterValue,
             format!("{} must be one character, such as ';' or E'\\t'.", option.to_uppercase()),
         )),
     }
@@ -178,6 +178,6 @@ fn find_encoding(name: &str) -> Result<&'static Encoding> {
     let code_page = name.strip_prefix("win").map(|number| format!("windows-{number}"));
     let mut labels = code_page.iter().chain([&name]);
     labels.find_map(|label| Encoding::for_label_no_replacement(label.as_bytes())).ok_or_else(|| {
-        Error::new(code::INVALID_PARAMETER_VALUE, format!("The encoding \"{name}\" is unknown."))
+        Error::new(SqlState::InvalidParameterValue, format!("The encoding \"{name}\" is unknown."))
     })
 }

@@ -3,7 +3,7 @@
 use super::Session;
 use super::execute::Outcome;
 use super::results::ResultSet;
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::settings::Scope;
 use crate::statement::Control;
 
@@ -95,5 +95,5 @@ impl Session {
 
 pub(super) fn unknown_statement(name: &str) -> Error {
     let message = format!("prepared statement \"{name}\" does not exist");
-    Error::new(code::INVALID_SQL_STATEMENT_NAME, message)
+    Error::new(SqlState::InvalidSqlStatementName, message)
 }

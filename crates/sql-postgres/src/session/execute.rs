@@ -10,7 +10,7 @@ use super::Session;
 use super::prepared::{Prepared, insert_columns};
 use super::results::{Field, ResultSet, query_fields};
 use crate::copy::CopyStatement;
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::{Effect, Resolved, Statement, command_tag, resolve, shown_name};
 use crate::values::assign;
 
@@ -156,7 +156,7 @@ impl Session {
     fn check_writable(&self) -> Result<()> {
         if self.settings.is_read_only() {
             let message = "The statement cannot run in a read-only transaction.";
-            return Err(Error::new(code::READ_ONLY_SQL_TRANSACTION, message));
+            return Err(Error::new(SqlState::ReadOnlySqlTransaction, message));
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use super::control::unknown_statement;
 use super::execute::Outcome;
 use super::prepared::Prepared;
 use super::results::{ResultSet, describe_fields};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::{Control, Effect, Statement};
 use crate::values::{self, Format};
 
@@ -50,7 +50,7 @@ impl Session {
             self.statements.remove(&name);
         } else if self.statements.contains_key(&name) {
             let message = format!("prepared statement \"{name}\" already exists");
-            return Err(Error::new(code::DUPLICATE_PREPARED_STATEMENT, message));
+            return Err(Error::new(SqlState::DuplicatePreparedStatement, message));
         } else if self.statements.len() >= STATEMENTS_MAX {
             return Err(limit_exceeded(STATEMENTS_MAX, "prepared statements"));
         }
@@ -67,7 +67,7 @@ impl Session {
             self.portals.remove(&name);
         } else if self.portals.contains_key(&name) {
             let message = format!("portal \"{name}\" already exists");
-            return Err(Error::new(code::DUPLICATE_CURSOR, message));
+            return Err(Error::new(SqlState::DuplicateCursor, message));
         } else if self.portals.len() >= PORTALS_MAX {
             return Err(limit_exceeded(PORTALS_MAX, "open portals"));
         }
@@ -78,7 +78,7 @@ impl Session {
                 message.parameters.len(),
                 types.len()
             );
-            return Err(Error::new(code::PROTOCOL_VIOLATION, message));
+            return Err(Error::new(SqlState::ProtocolViolation, message));
         }
         let formats = Format::expand(&message.parameter_format_codes, types.len())?;
         let memory = self.reserve(size_of_val(&message.result_column_format_codes[..]))?;
@@ -98,7 +98,7 @@ impl Session {
             };
             let bytes = bytes.as_deref().map_or(0, <[u8]>::len) + elements * ELEMENT_BYTES;
             let resized = memory.resize(memory.bytes() + bytes);
-            resized.map_err(|message| Error::new(code::OUT_OF_MEMORY, message))?;
+            resized.map_err(|message| Error::new(SqlState::OutOfMemory, message))?;
             parameters.push(parameter);
         }
         let portal = Portal {
@@ -216,7 +216,7 @@ impl Session {
 
     fn take_portal(&mut self, name: &str) -> Result<Portal> {
         self.portals.remove(name).ok_or_else(|| {
-            Error::new(code::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
+            Error::new(SqlState::InvalidCursorName, format!("portal \"{name}\" does not exist"))
         })
     }
 }
@@ -226,12 +226,12 @@ fn checked_name(name: Option<String>) -> Result<String> {
     if name.len() > NAME_BYTES_MAX {
         let message =
             format!("The name of a statement or a portal may have {NAME_BYTES_MAX} bytes.");
-        return Err(Error::new(code::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::new(SqlState::ProgramLimitExceeded, message));
     }
     Ok(name)
 }
 
 fn limit_exceeded(limit: usize, objects: &str) -> Error {
     let message = format!("A connection may have {limit} {objects}. Close some of them.");
-    Error::new(code::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::new(SqlState::ProgramLimitExceeded, message)
 }

@@ -11,7 +11,7 @@ use super::prepared::insert_columns;
 use super::results::column_count;
 use crate::client::Incoming;
 use crate::copy::{CopyOptions, DecodedRow, RowDecoder};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::Resolved;
 
 /// The input is decoded in pieces of this size, because its rows take much more memory.
@@ -42,7 +42,7 @@ impl Session {
             ..
         }) = insert.parse(&[])?
         else {
-            return Err(Error::new(code::SYNTAX_ERROR, "COPY needs a table and its columns."));
+            return Err(Error::new(SqlState::SyntaxError, "COPY needs a table and its columns."));
         };
         self.connection.authorize_insert(&target)?;
         let columns = insert_columns(insert, &target, &columns)?;
@@ -78,10 +78,15 @@ impl Session {
                 }
                 Incoming::Message(Frontend::CopyFail(failure)) => {
                     let message = format!("COPY from stdin failed: {}", failure.message);
-                    return Err(Error::new(code::QUERY_CANCELED, message));
+                    return Err(Error::new(SqlState::QueryCanceled, message));
                 }
                 Incoming::Message(Frontend::Flush(_) | Frontend::Sync(_)) => continue,
-                _ => return Err(Error::fatal(code::PROTOCOL_VIOLATION, "COPY data was expected.")),
+                _ => {
+                    return Err(Error::fatal(
+                        SqlState::ProtocolViolation,
+                        "COPY data was expected.",
+                    ));
+                }
             };
             for piece in data.chunks(PIECE_BYTES) {
                 self.client.check_interrupts()?;
@@ -89,7 +94,9 @@ impl Session {
                 load.batch_bytes += piece.len();
                 let values = load.batch.len() * load.columns.len();
                 let bytes = load.decoder.pending_bytes() + load.batch_bytes + values * VALUE_BYTES;
-                memory.resize(bytes).map_err(|message| Error::new(code::OUT_OF_MEMORY, message))?;
+                memory
+                    .resize(bytes)
+                    .map_err(|message| Error::new(SqlState::OutOfMemory, message))?;
                 if values >= BATCH_VALUES || load.batch_bytes >= BATCH_BYTES {
                     self.write_batch(load).await?;
                 }

@@ -20,7 +20,7 @@ use pgwire::messages::startup::ParameterStatus;
 use tokio::time::Instant;
 
 use crate::client::{Client, Incoming, MEMORY, without_nulls};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::settings::Settings;
 use crate::statement::Statement;
 use crate::transaction::Transaction;
@@ -114,7 +114,7 @@ impl Session {
                 _ if self.awaits_sync => continue,
                 Incoming::Message(message) => Box::pin(self.handle(message)).await,
                 Incoming::InvalidText { .. } => Err(Error::new(
-                    code::CHARACTER_NOT_IN_REPERTOIRE,
+                    SqlState::CharacterNotInRepertoire,
                     "The statement is not UTF-8.",
                 )),
             };
@@ -145,7 +145,9 @@ impl Session {
             Frontend::Flush(_) => self.client.flush().await,
             // A client learns of the failure of its load only after sending more data.
             Frontend::CopyData(_) | Frontend::CopyDone(_) | Frontend::CopyFail(_) => Ok(()),
-            _ => Err(Error::fatal(code::PROTOCOL_VIOLATION, "The message is not expected here.")),
+            _ => {
+                Err(Error::fatal(SqlState::ProtocolViolation, "The message is not expected here."))
+            }
         }
     }
 
@@ -183,7 +185,7 @@ impl Session {
             return Ok(());
         }
         let message = "The password or the roles of this connection's user have changed.";
-        Err(Error::fatal(code::INVALID_AUTHORIZATION_SPECIFICATION, message))
+        Err(Error::fatal(SqlState::InvalidAuthorizationSpecification, message))
     }
 
     fn send_ready(&mut self) -> Result<()> {
@@ -216,13 +218,13 @@ impl Session {
         if message.trim().is_empty() || !self.settings.shows("NOTICE") {
             return Ok(());
         }
-        self.client.send_notice("NOTICE", code::SUCCESS, message.trim_end())
+        self.client.send_notice("NOTICE", SqlState::Success, message.trim_end())
     }
 
     fn send_warning(&mut self, message: &str) -> Result<()> {
         if !self.settings.shows("WARNING") {
             return Ok(());
         }
-        self.client.send_notice("WARNING", code::WARNING, message)
+        self.client.send_notice("WARNING", SqlState::Warning, message)
     }
 }

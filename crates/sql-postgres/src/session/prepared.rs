@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::Session;
 use super::results::{Field, query_fields};
 use crate::catalog;
-use crate::error::{Error, RESULT_CHANGED, Result, code};
+use crate::error::{Error, RESULT_CHANGED, Result, SqlState};
 use crate::statement::{Resolved, Statement, resolve};
 use crate::types::WireType;
 
@@ -76,7 +76,7 @@ impl Session {
         self.check_usable(&statement)?;
         if used_count > 0 && (is_simple || !matches!(statement, Statement::Sql(_))) {
             let message = format!("there is no parameter ${used_count}");
-            return Err(Error::new(code::UNDEFINED_PARAMETER, message));
+            return Err(Error::new(SqlState::UndefinedParameter, message));
         }
         let count = used_count.max(oids.len());
         let memory =
@@ -111,7 +111,7 @@ impl Session {
 
     pub(super) fn reserve(&self, bytes: usize) -> Result<Reservation> {
         let reservation = self.memory.reserve();
-        reservation.resize(bytes).map_err(|message| Error::new(code::OUT_OF_MEMORY, message))?;
+        reservation.resize(bytes).map_err(|message| Error::new(SqlState::OutOfMemory, message))?;
         Ok(reservation)
     }
 
@@ -162,7 +162,7 @@ impl Session {
         // Without values, a valid statement can fail too. Its execution reports any real error.
         match parsed.statement {
             Sql::Select(query) => match self.describe_query(*query, resolved, parameters).await {
-                Err(error) if error.is_fatal || error.code == code::QUERY_CANCELED => {
+                Err(error) if error.is_fatal || error.state == SqlState::QueryCanceled => {
                     return Err(error);
                 }
                 _ => {}
@@ -234,7 +234,7 @@ pub(super) fn insert_columns(
             "The stream or table {target} does not exist. To write to a topic, declare it with \
              CREATE STREAM or CREATE TABLE."
         );
-        Error::new(code::UNDEFINED_TABLE, message)
+        Error::new(SqlState::UndefinedTable, message)
     })?;
     let writable =
         source.visible_columns().filter(|column| !matches!(column.role, ColumnRole::Header(_)));
@@ -242,19 +242,19 @@ pub(super) fn insert_columns(
     if names.is_empty() {
         return Ok(writable);
     }
-    let find = |(index, name): (usize, &String)| match writable
-        .iter()
-        .find(|column| column.name == *name)
-    {
-        _ if names[..index].contains(name) => {
-            Err(Error::new(code::DUPLICATE_COLUMN, format!("The column {name} is listed twice.")))
-        }
-        Some(column) => Ok(column.clone()),
-        None if name == "ROWTIME" => Ok(Column::value(name, SqlType::Bigint)),
-        None => Err(Error::new(
-            code::UNDEFINED_COLUMN,
-            format!("{target} has no column {name} to write."),
-        )),
-    };
+    let find =
+        |(index, name): (usize, &String)| match writable.iter().find(|column| column.name == *name)
+        {
+            _ if names[..index].contains(name) => Err(Error::new(
+                SqlState::DuplicateColumn,
+                format!("The column {name} is listed twice."),
+            )),
+            Some(column) => Ok(column.clone()),
+            None if name == "ROWTIME" => Ok(Column::value(name, SqlType::Bigint)),
+            None => Err(Error::new(
+                SqlState::UndefinedColumn,
+                format!("{target} has no column {name} to write."),
+            )),
+        };
     names.iter().enumerate().map(find).collect()
 }

@@ -14,7 +14,7 @@ use pgwire::messages::extendedquery::PortalSuspended;
 use super::Session;
 use crate::client::without_nulls;
 use crate::copy::{CopyOptions, Header, encode_line};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::statement::{Resolved, column_labels};
 use crate::types::{WireType, modifier};
 use crate::values::{self, Format};
@@ -68,7 +68,7 @@ pub(super) fn describe_fields(fields: &[Field], formats: &[i16]) -> Result<RowDe
 
 pub(super) fn column_count(count: usize) -> Result<i16> {
     i16::try_from(count)
-        .map_err(|_| Error::new(code::PROGRAM_LIMIT_EXCEEDED, "There are too many columns."))
+        .map_err(|_| Error::new(SqlState::ProgramLimitExceeded, "There are too many columns."))
 }
 
 /// The rows of a statement that the client has not received yet.
@@ -175,9 +175,9 @@ impl Session {
                     }
                     continue;
                 }
-                (Some(Item::Error(message)), _) => {
+                (Some(Item::Error(error)), _) => {
                     self.send_pending_warning(result)?;
-                    return Err(Error::from_failure(message));
+                    return Err((*error).into());
                 }
                 (None, Some(rows)) => {
                     match self.client.supervise(rows.next()).await? {

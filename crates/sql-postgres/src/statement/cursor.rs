@@ -2,7 +2,7 @@
 
 use ottla_sql::parser::{Token, TokenKind};
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 
 /// The remaining tokens of a statement.
 #[derive(Clone, Copy)]
@@ -88,6 +88,6 @@ impl<'t> Cursor<'t> {
             Some(token) => format!("syntax error at or near \"{}\"", token.text),
             None => "syntax error at end of input".to_owned(),
         };
-        Error::new(code::SYNTAX_ERROR, message)
+        Error::new(SqlState::SyntaxError, message)
     }
 }

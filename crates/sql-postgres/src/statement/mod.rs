@@ -10,7 +10,7 @@ mod notations;
 use ottla_sql::parser::{TokenKind, check_size, tokenize};
 
 use crate::copy::CopyStatement;
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 pub(crate) use control::Control;
 pub(crate) use cursor::Cursor;
 pub(crate) use effect::{Effect, command_tag};
@@ -46,11 +46,11 @@ impl Statement {
         let parameter_count = numbers.max().unwrap_or(0);
         if parameter_count > PARAMETERS_MAX {
             let message = format!("A statement may have {PARAMETERS_MAX} parameters.");
-            return Err(Error::new(code::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::new(SqlState::ProgramLimitExceeded, message));
         }
         if tokens.iter().any(|token| is_end(&token.kind)) {
             let message = "cannot insert multiple commands into a prepared statement";
-            return Err(Error::new(code::SYNTAX_ERROR, message));
+            return Err(Error::new(SqlState::SyntaxError, message));
         }
         let statement = if tokens.is_empty() {
             Self::Empty

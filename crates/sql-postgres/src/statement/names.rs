@@ -17,7 +17,7 @@ use ottla_sql_server::connection::{Connection, QueryContext, Snapshot};
 use super::Effect;
 use super::notations::{Edit, apply};
 use crate::catalog;
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 
 /// Returns a name as a client sees it: in lowercase, unless it has a lowercase letter.
 pub(crate) fn shown_name(name: &str) -> String {
@@ -218,7 +218,7 @@ fn check_unambiguous(token: &Token, names: &BTreeSet<String>) -> Result<()> {
         "The name {lowercase} is ambiguous, because the sources spell it in two ways. Write \
          `{lowercase}` or `{uppercase}`, in backticks."
     );
-    Err(Error::new(code::AMBIGUOUS_COLUMN, message))
+    Err(Error::new(SqlState::AmbiguousColumn, message))
 }
 
 /// Adds the name of a column or a field, and the names of the fields in its type.

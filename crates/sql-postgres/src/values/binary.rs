@@ -7,7 +7,7 @@ use ottla_sql::interval::Interval;
 
 use super::parse::ELEMENTS_MAX;
 use super::{Format, numeric, text, utf8};
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
 
 /// PostgreSQL's epoch, 2000-01-01, in days since the Unix epoch.
@@ -34,9 +34,9 @@ pub(super) fn encode(value: &Datum, kind: WireType, out: &mut BytesMut) -> Resul
             let message = format!("{value} is out of range for type {}.", kind.title(-1));
             let is_number = kind.base.scalar == Scalar::Numeric;
             let code = if is_number {
-                code::NUMERIC_VALUE_OUT_OF_RANGE
+                SqlState::NumericValueOutOfRange
             } else {
-                code::DATETIME_FIELD_OVERFLOW
+                SqlState::DatetimeFieldOverflow
             };
             Error::new(code, message)
         }),
@@ -77,7 +77,7 @@ pub(super) fn decode(mut bytes: &[u8], kind: WireType) -> Result<Datum> {
     };
     value.filter(|_| bytes.is_empty()).ok_or_else(|| {
         let message = format!("The binary value is not a valid {}.", kind.title(-1));
-        Error::new(code::INVALID_BINARY_REPRESENTATION, message)
+        Error::new(SqlState::InvalidBinaryRepresentation, message)
     })
 }
 

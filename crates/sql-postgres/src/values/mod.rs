@@ -15,7 +15,7 @@ use ottla_sql::parser::syntax::Expr;
 use ottla_sql::types::SqlType;
 use ottla_sql_server::connection::json_value;
 
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
 pub(crate) use parse::array_elements;
 pub(crate) use print::text;
@@ -33,14 +33,16 @@ impl Format {
         let from_code = |code: &i16| match code {
             0 => Ok(Self::Text),
             1 => Ok(Self::Binary),
-            _ => Err(Error::new(code::PROTOCOL_VIOLATION, format!("Unknown format code {code}."))),
+            _ => {
+                Err(Error::new(SqlState::ProtocolViolation, format!("Unknown format code {code}.")))
+            }
         };
         match codes {
             [] => Ok(vec![Self::Text; count]),
             [code] => Ok(vec![from_code(code)?; count]),
             _ if codes.len() == count => codes.iter().map(from_code).collect(),
             _ => Err(Error::new(
-                code::PROTOCOL_VIOLATION,
+                SqlState::ProtocolViolation,
                 format!("The message has {} formats for {count} values.", codes.len()),
             )),
         }
@@ -65,7 +67,7 @@ pub(crate) fn encode(
         Format::Binary => binary::encode(value, kind, out)?,
     }
     let length = i32::try_from(out.len() - start - size_of::<i32>())
-        .map_err(|_| Error::new(code::PROGRAM_LIMIT_EXCEEDED, "A value is too large."))?;
+        .map_err(|_| Error::new(SqlState::ProgramLimitExceeded, "A value is too large."))?;
     out[start..start + size_of::<i32>()].copy_from_slice(&length.to_be_bytes());
     Ok(())
 }
@@ -108,7 +110,7 @@ pub(crate) fn parse_for_column(text: &str, kind: &SqlType) -> Result<Expr> {
         let json = Json::parse_exact(text).ok();
         return json.and_then(|json| json_value(&json, kind)).ok_or_else(|| {
             let message = format!("{} is not JSON of the type {kind}.", excerpt(text));
-            Error::new(code::INVALID_TEXT_REPRESENTATION, message)
+            Error::new(SqlState::InvalidTextRepresentation, message)
         });
     }
     if wire_type.base.scalar == Scalar::Timestamp {
@@ -167,7 +169,7 @@ fn fit(value: Datum, kind: &SqlType) -> Result<Datum> {
         (Datum::Decimal(number), SqlType::Decimal(precision, scale)) => {
             number.fit(*precision, *scale).map(Datum::Decimal).ok_or_else(|| {
                 let message = format!("{} does not fit the type {kind}.", excerpt(&number.plain()));
-                Error::new(code::NUMERIC_VALUE_OUT_OF_RANGE, message)
+                Error::new(SqlState::NumericValueOutOfRange, message)
             })
         }
         (Datum::Array(elements), SqlType::Array(kind)) => {
@@ -180,7 +182,7 @@ fn fit(value: Datum, kind: &SqlType) -> Result<Datum> {
 
 fn utf8(bytes: &[u8]) -> Result<&str> {
     str::from_utf8(bytes)
-        .map_err(|_| Error::new(code::CHARACTER_NOT_IN_REPERTOIRE, "The text is not UTF-8."))
+        .map_err(|_| Error::new(SqlState::CharacterNotInRepertoire, "The text is not UTF-8."))
 }
 
 /// Quotes the start of a text for a message.

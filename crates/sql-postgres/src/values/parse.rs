@@ -9,7 +9,7 @@ use ottla_sql::interval::Interval;
 use ottla_sql::time;
 
 use super::excerpt;
-use crate::error::{Error, Result, code};
+use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
 
 /// Maximum number of elements in an array.
@@ -46,20 +46,20 @@ pub(super) fn value(text: &str, kind: WireType) -> Result<Datum> {
 
 fn invalid(text: &str, kind: WireType) -> Error {
     let (code, hint) = match kind.base.scalar {
-        _ if kind.is_array => (code::INVALID_TEXT_REPRESENTATION, " Write it as {1,2,3}."),
-        Scalar::Date => (code::INVALID_DATETIME_FORMAT, " Write it as 2026-01-31."),
-        Scalar::Time => (code::INVALID_DATETIME_FORMAT, " Write it as 14:30:00."),
+        _ if kind.is_array => (SqlState::InvalidTextRepresentation, " Write it as {1,2,3}."),
+        Scalar::Date => (SqlState::InvalidDatetimeFormat, " Write it as 2026-01-31."),
+        Scalar::Time => (SqlState::InvalidDatetimeFormat, " Write it as 14:30:00."),
         Scalar::Timestamp | Scalar::TimestampWithZone => {
-            (code::INVALID_DATETIME_FORMAT, " Write it as 2026-01-31 14:30:00.")
+            (SqlState::InvalidDatetimeFormat, " Write it as 2026-01-31 14:30:00.")
         }
         Scalar::Int2 | Scalar::Int4 | Scalar::Int8 => {
-            (code::INVALID_TEXT_REPRESENTATION, " Write only its sign and its digits.")
+            (SqlState::InvalidTextRepresentation, " Write only its sign and its digits.")
         }
         Scalar::Float4 | Scalar::Float8 | Scalar::Numeric => (
-            code::INVALID_TEXT_REPRESENTATION,
+            SqlState::InvalidTextRepresentation,
             " Write it with a decimal point, and without a unit or a thousands separator.",
         ),
-        _ => (code::INVALID_TEXT_REPRESENTATION, ""),
+        _ => (SqlState::InvalidTextRepresentation, ""),
     };
     Error::new(
         code,
@@ -82,7 +82,7 @@ fn boolean(text: &str) -> Option<bool> {
 fn integer<N: FromStr<Err = ParseIntError>>(text: &str, kind: WireType) -> Result<N> {
     text.parse().map_err(|error: ParseIntError| match error.kind() {
         IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => Error::new(
-            code::NUMERIC_VALUE_OUT_OF_RANGE,
+            SqlState::NumericValueOutOfRange,
             format!("{} is out of range for type {}.", excerpt(text), kind.title(-1)),
         ),
         _ => invalid(text, kind),

@@ -62,7 +62,11 @@ fn ambiguous_and_invalid_texts_are_rejected() {
         (1007, "{{1},{2}}", "22P02"),
         (1009, "{a,}", "22P02"),
     ] {
-        assert_eq!(read(text.as_bytes(), oid, Format::Text).unwrap_err().code, code, "{text}");
+        assert_eq!(
+            read(text.as_bytes(), oid, Format::Text).unwrap_err().state.code(),
+            code,
+            "{text}"
+        );
     }
 }
 

@@ -206,7 +206,7 @@ impl InsertStream {
         self.acked += 1;
         if let Err(error) = outcome {
             ack.push(("error_code".to_owned(), number(error.code)));
-            ack.push(("message".to_owned(), text(error.message)));
+            ack.push(("message".to_owned(), text(error.to_string())));
         }
         let ack = Json::Object(ack);
         match self.acked {
@@ -311,7 +311,7 @@ fn record(
         columns.push(TIMESTAMP_COLUMN.to_owned());
     }
     let record = engine.build_insert_record(target, &columns, &values, settings);
-    record.map_err(|error| bad_request(error.message))
+    record.map_err(|error| bad_request(error.to_string()))
 }
 
 /// Converts a JSON value to an expression for a column, or returns `None` if it has another type or

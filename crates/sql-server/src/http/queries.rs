@@ -124,10 +124,10 @@ impl ResponseBuffer {
         for item in items.iter().flatten() {
             let piece = self.encoder.encode_item(item);
             self.push(piece);
-            if let (ResultItem::Error(_, error), ResponseFormat::Internal) =
+            if let (ResultItem::Error(error), ResponseFormat::Internal) =
                 (item, self.encoder.response_format())
             {
-                self.failure = Some(error.clone());
+                self.failure = Some(error.to_string());
             }
             self.has_ended |= matches!(item, ResultItem::Final(_) | ResultItem::Error(..));
             if self.encoder.has_ended() {

@@ -9,6 +9,7 @@ use axum::response::Response;
 use ottla_audit::Effects;
 use ottla_http_server::{parameters, read_json};
 use ottla_sql::json::Json;
+use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use percent_encoding::percent_decode_str;
 
 use super::{
@@ -32,7 +33,8 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         .map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned())
         .collect();
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let session = Session::for_request(&app.config, &request);
+    let language = language_parameter(&request)?;
+    let session = Session { language, ..Session::for_request(&app.config, &request) };
     match (method, &parts[..]) {
         (Method::GET, [""]) => {
             let mut response = respond(307, "text/plain", Body::empty());
@@ -127,6 +129,19 @@ fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, ApiError> {
     let text = body.get(member).and_then(Json::as_str);
     text.ok_or_else(|| {
         ApiError::new(BAD_REQUEST, format!("The request body has no '{member}' field"))
+    })
+}
+
+/// Reads the language from the URL. The shell, the console and other servers send it there, because
+/// ksqlDB and a server's list of allowed overrides would reject it among the properties.
+fn language_parameter(request: &Request) -> Result<Option<Language>, ApiError> {
+    let parameters = parameters(request.uri().query().unwrap_or_default());
+    let Some((_, name)) = parameters.iter().find(|(key, _)| key == LANGUAGE_PROPERTY) else {
+        return Ok(None);
+    };
+    Language::from_name(name).map(Some).ok_or_else(|| {
+        let message = format!("{LANGUAGE_PROPERTY} must be ksqldb or postgresql, not {name}");
+        ApiError::new(BAD_REQUEST, message)
     })
 }
 

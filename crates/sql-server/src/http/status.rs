@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use ottla_java::regex::anchored_pattern;
+use ottla_sql::SqlState;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use regex::Regex;
@@ -103,6 +104,8 @@ fn scope(server: &Server) -> Json {
 }
 
 pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, ApiError> {
+    ottla_settings::check_not_removed(key)
+        .map_err(|error| ApiError::new(BAD_REQUEST, error.to_string()))?;
     if OverridePolicy::from_settings(&config.settings).is_ok_and(|overrides| overrides.allows(key))
     {
         Ok(json_response(200, &Json::Boolean(true)))
@@ -112,7 +115,7 @@ pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Respons
             format!(
                 "One or more properties overrides set locally are prohibited by the KSQL server (use UNSET to reset their default value): [{key}]"
             ),
-        ))
+        ).with_state(SqlState::InsufficientPrivilege))
     }
 }
 

@@ -81,8 +81,8 @@ async fn serve(server: &Arc<Server>, query: &str, session: Session, socket: Sock
         () = read(&mut reader, pings) => Ok(()),
     };
     let (code, reason) = match &outcome {
-        Ok(()) => (CLOSE_NORMAL, "done"),
-        Err(error) => (CLOSE_REJECTED, &error.message[..]),
+        Ok(()) => (CLOSE_NORMAL, "done".to_owned()),
+        Err(error) => (CLOSE_REJECTED, error.to_string()),
     };
     let mut end = reason.len().min(REASON_BYTES_MAX);
     while !reason.is_char_boundary(end) {
@@ -161,9 +161,7 @@ fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
             }
             ResultItem::Warning(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
-            ResultItem::Error(code, error) => {
-                return (bytes, Some(Err(ApiError::new(*code, error))));
-            }
+            ResultItem::Error(error) => return (bytes, Some(Err(ApiError::clone(error)))),
         }
     }
     (bytes, None)

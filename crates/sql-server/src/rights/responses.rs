@@ -81,6 +81,7 @@ pub(crate) async fn filter_response(
         Ok(entities) => entities,
         Err(error) => {
             filter.hide_names(&mut error.message);
+            error.hint.iter_mut().for_each(|hint| filter.hide_names(hint));
             let Some((_, entities)) = &mut error.statement else { return };
             entities
         }

@@ -65,7 +65,7 @@ impl Permit {
         }
         let topics: Vec<_> = self.sources.iter().map(|it| it.format.topic.clone()).collect();
         let (sender, receiver) = mpsc::channel(1);
-        let failure = |error: ApiError| vec![ResultItem::Error(error.code, error.message)];
+        let failure = |error: ApiError| vec![ResultItem::Error(Box::new(error))];
         tokio::spawn(relay(self.rights, topics, result.rows, sender, failure));
         Ok(QueryResult { rows: RowStream::LiveGroups(receiver), ..result })
     }
@@ -78,7 +78,7 @@ pub(crate) fn guard_lines(
     lines: mpsc::Receiver<String>,
 ) -> mpsc::Receiver<String> {
     let (sender, receiver) = mpsc::channel(1);
-    let failure = |error: ApiError| format!("error: {}", error.message);
+    let failure = |error: ApiError| format!("error: {error}");
     tokio::spawn(relay(rights, vec![topic.to_owned()], lines, sender, failure));
     receiver
 }

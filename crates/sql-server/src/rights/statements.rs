@@ -8,6 +8,7 @@
 
 use ottla_java::similar::nearest;
 use ottla_security::acl::Operation;
+use ottla_sql::SqlState;
 use ottla_sql::catalog::Source;
 use ottla_sql::parser::property;
 use ottla_sql::parser::request::{Command, Request};
@@ -15,7 +16,7 @@ use ottla_sql::parser::syntax::{AssertionTarget, Query, Statement};
 use ottla_sql::undeclared::find_topic;
 
 use super::Scope;
-use crate::error::{ApiError, BAD_REQUEST, FORBIDDEN_TOPIC, SERVER_ERROR};
+use crate::error::{ApiError, FORBIDDEN_TOPIC, SERVER_ERROR};
 use crate::overrides::dead_letter_topics;
 use crate::statements::{is_push_id, topic_to_delete};
 
@@ -185,7 +186,7 @@ impl Scope<'_> {
         match find_topic(name, visible) {
             Ok(Some(topic)) => self.rights.require(Operation::Read, topic),
             Ok(None) => Err(self.unknown(name)),
-            Err(error) => Err(ApiError::new(BAD_REQUEST, error.message)),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -305,13 +306,16 @@ impl Scope<'_> {
         let names = catalog.sources.keys().chain(catalog.plain_views.keys());
         let visible: Vec<_> = names.map(String::as_str).filter(|name| self.may_see(name)).collect();
         let suggestion = nearest(name, visible.iter().copied());
-        let suggestion = suggestion.map(|other| format!("\nDid you mean {other}?"));
         let message = format!(
-            "{name} does not exist, or you are not authorized to describe its topic. {}{}",
-            self.rights.hint(),
-            suggestion.unwrap_or_default()
+            "{name} does not exist, or you are not authorized to describe its topic. {}",
+            self.rights.hint()
         );
-        ApiError::new(if could_see { BAD_REQUEST } else { FORBIDDEN_TOPIC }, message)
+        let error = ottla_sql::Error::new(message).with_state(SqlState::UndefinedTable);
+        let error = ApiError::from(error.with_suggestion(suggestion));
+        if could_see {
+            return error;
+        }
+        ApiError { code: FORBIDDEN_TOPIC, state: SqlState::InsufficientPrivilege, ..error }
     }
 
     fn unknown_query(&self, id: &str) -> ApiError {

@@ -74,9 +74,10 @@ impl ForwardedRows {
             ("streamsProperties", map(&session.properties)),
             ("requestProperties", request_properties),
         ]);
+        let language = session.requested_language(&server.metastore().engine);
         let mut request = Request::builder()
             .method(Method::POST)
-            .uri(format!("{}/query", server.peer_url(host)))
+            .uri(format!("{}/query?{}", server.peer_url(host), language.url_parameter()))
             .header(header::ACCEPT, INTERNAL_CONTENT_TYPE)
             .body(Bytes::from(body.to_string()))
             .map_err(|error| error.to_string())?;

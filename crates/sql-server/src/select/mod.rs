@@ -18,15 +18,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Cluster, ConsumerConfig, TopicPartition};
+use ottla_sql::SqlState;
+use ottla_sql::budget::MemoryBudget;
 use ottla_sql::datum::Row;
-use ottla_sql::engine::ResultRow;
+use ottla_sql::engine::{ResultRow, SelectPlan, ViewStores};
 use ottla_sql::parser::request::{Command as Parsed, Request};
-use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::parser::syntax::{Expr, Query, Statement};
 use ottla_sql::types::Column;
 use ottla_streams::StreamsConfig;
 use tokio::sync::mpsc;
 
-use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT};
+use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT, SERVER_ERROR};
 use crate::keys;
 use crate::memory::buffer_bytes_max;
 use crate::server::Server;
@@ -52,7 +54,7 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const TERMINATED: &str = "Query Terminated";
 
 /// An item in a result stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ResultItem {
     Row(Row),
     /// A table row that was deleted, or that no longer matches the query. Only its key columns have
@@ -66,8 +68,21 @@ pub(crate) enum ResultItem {
     KeyFound(usize),
     /// The query has ended for the given reason.
     Final(&'static str),
-    /// The query has failed, with the code and the message of an [`ApiError`].
-    Error(u32, String),
+    /// The query has failed.
+    Error(Box<ApiError>),
+}
+
+impl ResultItem {
+    /// Creates the last item of a query that has failed while running.
+    pub fn failure(state: SqlState, message: impl Into<String>) -> Self {
+        Self::Error(Box::new(ApiError::new(SERVER_ERROR, message).with_state(state)))
+    }
+
+    /// Like [`failure`](Self::failure), for a query whose memory comes from `budget`.
+    fn failure_within(budget: &MemoryBudget, message: String) -> Self {
+        let state = if budget.has_failed() { SqlState::OutOfMemory } else { SqlState::SystemError };
+        Self::failure(state, message)
+    }
 }
 
 impl From<ResultRow> for ResultItem {
@@ -184,13 +199,17 @@ pub(crate) async fn describe(
     let mut engine = server.metastore().engine.clone();
     session.apply_to(&mut engine);
     let query = query.clone();
-    let plan = move || engine.result_columns(&query).map_err(|error| error.message);
+    let plan = move || engine.result_columns(&query);
     push::run_blocking(plan).await.map_err(|error| notices.explain(error))
 }
 
 fn not_a_query(text: &str) -> ApiError {
     let message = "Statement type is not supported by this endpoint: send it to /ksql";
-    ApiError { code: QUERY_ENDPOINT, ..ApiError::for_statement(message, text) }
+    ApiError {
+        code: QUERY_ENDPOINT,
+        state: SqlState::FeatureNotSupported,
+        ..ApiError::for_statement(message, text)
+    }
 }
 
 async fn select(
@@ -199,29 +218,50 @@ async fn select(
     text: &str,
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
-    // ksqlDB's paths come first, so that a key lookup is planned only once.
-    let views = AwaitedViews::new(server, session, query.sources());
-    let must_wait = !session.skips_forwarding && !matches!(views.pending(server), Ok(None));
-    let started = if must_wait || query.is_subscription() {
-        Err(ApiError::new(BAD_REQUEST, "The statement needs standard SQL."))
-    } else if query.emit.is_some() {
-        push::run(server, query.clone(), text, session.clone()).await
-    } else if server.metastore().engine.reads_table(query) {
-        pull::run(server, query.clone(), text, session.clone()).await
-    } else {
-        // If the name has become a table in the meantime, this is a lookup after all.
-        match standard::run(server, query.clone(), text, session).await? {
-            Some(result) => return Ok(result),
-            None => pull::run(server, query.clone(), text, session.clone()).await,
+    match plan(server, query, text, session).await? {
+        SelectPlan::Store(pull) => pull::run(server, pull, text, session.clone()).await,
+        _ if session.partitions.is_some() => {
+            let message = "Only a query that reads a state store can be limited to partitions.";
+            Err(ApiError::new(BAD_REQUEST, message))
         }
-    };
-    match started {
-        // A forwarded pull query must return only the rows of its partitions.
-        Err(refusal) if refusal.code == BAD_REQUEST && session.partitions.is_none() => {
-            standard::run(server, query.clone(), text, session).await?.ok_or(refusal)
-        }
-        started => started,
+        SelectPlan::Push => push::run(server, query.clone(), text, session.clone()).await,
+        SelectPlan::Batch(plan) => standard::run(server, query, plan, text, session).await,
     }
+}
+
+async fn plan(
+    server: &Server,
+    query: &Query,
+    text: &str,
+    session: &Session,
+) -> Result<SelectPlan, ApiError> {
+    let views = AwaitedViews::new(server, session, query.sources());
+    let is_complete = session.skips_forwarding || matches!(views.pending(server), Ok(None));
+    let views = if is_complete { ViewStores::Complete } else { ViewStores::CatchingUp };
+    let metastore = server.metastore();
+    let requested = session.requested_language(&metastore.engine);
+    let uses_defaults =
+        session.properties.is_empty() && session.functions.is_none() && session.inferred.is_empty();
+    let is_source = metastore.engine.catalog.sources.contains_key(&query.from.name);
+    if uses_defaults && is_source && is_quick_to_plan(query, text) {
+        return Ok(metastore.engine.plan_select(query, requested, views)?);
+    }
+    let mut engine = metastore.engine.clone();
+    session.apply_to(&mut engine);
+    let query = query.clone();
+    push::run_blocking(move || engine.plan_select(&query, requested, views)).await
+}
+
+/// Returns true for a short query that only compares one source's columns with constants. Planning
+/// it takes less time than a switch to another thread.
+fn is_quick_to_plan(query: &Query, text: &str) -> bool {
+    const TEXT_BYTES_MAX: usize = 500;
+    let computes = |part: &Expr| {
+        !matches!(part, Expr::Column(..) | Expr::Literal(_) | Expr::Compare(..) | Expr::And(..))
+    };
+    text.len() <= TEXT_BYTES_MAX
+        && query.has_pull_syntax()
+        && !query.expressions().any(|expression| expression.any(&computes))
 }
 
 /// Returns the consumer settings of a persistent query with this configuration, without its group.
@@ -246,6 +286,11 @@ async fn partitions_of(
 ) -> Result<Vec<TopicPartition>, ottla_client::Error> {
     let metastore = cluster.metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
     Ok(metastore.partitions_of(topic))
+}
+
+fn missing_topic(name: &str) -> ApiError {
+    ApiError::new(BAD_REQUEST, format!("Topic '{name}' does not exist."))
+        .with_state(SqlState::UndefinedTable)
 }
 
 /// Returns the maximum number of concurrent push queries.

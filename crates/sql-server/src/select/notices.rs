@@ -47,14 +47,12 @@ pub(crate) async fn prepare(
     if !session.skips_forwarding {
         notices.cautions = AwaitedViews::new(server, session, names).warnings(server).await;
     }
-    if session.allows_standard(server) {
-        notices.cautions.extend(replacement_warning(query).map(str::to_owned));
-        if query.emit.is_some() && !query.is_subscription() {
-            let mut engine = server.metastore().engine.clone();
-            session.apply_to(&mut engine);
-            let query = query.clone();
-            notices.cautions.extend(run_blocking(move || Ok(engine.push_omissions(&query))).await?);
-        }
+    notices.cautions.extend(replacement_warning(query).map(str::to_owned));
+    if query.emit.is_some() && !query.is_subscription() {
+        let mut engine = server.metastore().engine.clone();
+        session.apply_to(&mut engine);
+        let query = query.clone();
+        notices.cautions.extend(run_blocking(move || Ok(engine.push_omissions(&query))).await?);
     }
     Ok((notices, permit))
 }
@@ -81,12 +79,12 @@ pub(crate) async fn for_persistent_query(
         return Notices { inferences, cautions: cautions.unwrap_or_default() };
     }
     let time_order = engine.query_warnings(id);
-    let Some(query) = statement.query().filter(|_| session.allows_standard(server)) else {
+    let Some(query) = statement.query() else {
         return Notices { cautions: Vec::from_iter(time_order), ..Notices::default() };
     };
     session.apply_to(&mut engine);
-    let id = id.to_owned();
     let query = query.clone();
+    let id = id.to_owned();
     // The query is already running, so its statement must not fail because of a warning.
     let omissions = run_blocking(move || Ok(engine.persistent_omissions(&id, &query))).await;
     let sentences: Vec<_> = omissions.ok().flatten().into_iter().chain(time_order).collect();
@@ -126,11 +124,8 @@ impl Notices {
     }
 
     /// Appends the inferred columns to an error, because they may have caused it.
-    pub fn explain(&self, mut error: ApiError) -> ApiError {
-        for notice in &self.inferences {
-            error.message += &format!("\n{notice}");
-        }
-        error
+    pub fn explain(&self, error: ApiError) -> ApiError {
+        self.inferences.iter().fold(error, ApiError::with_hint)
     }
 
     /// Returns the `warnings` member of a statement's response.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ottla_sql::SqlState;
 use ottla_sql::datum::Datum;
 use ottla_sql::formats::codec::{CodecRef, Layout, codec};
 use ottla_sql::formats::protobuf::client_schema;
@@ -16,7 +17,6 @@ use ottla_sql::types::{Column, SqlType, column_list};
 use super::notices::Notices;
 use super::warnings::Warning;
 use super::{QueryResult, ResultItem, RowStream};
-use crate::error::{ApiError, SERVER_ERROR};
 use crate::json::{datum, number, object, strings, text};
 
 /// A response format.
@@ -175,7 +175,9 @@ impl Encoder {
             (ResultItem::Row(row) | ResultItem::Deletion(row), _) => match self.row_content(row) {
                 Ok(content) if matches!(item, ResultItem::Row(_)) => row_object(content),
                 Ok(content) => deletion_object(content),
-                Err(message) => return self.encode_item(&ResultItem::Error(SERVER_ERROR, message)),
+                Err(message) => {
+                    return self.encode_item(&ResultItem::failure(SqlState::SystemError, message));
+                }
             },
             (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
@@ -195,8 +197,8 @@ impl Encoder {
             ) => {
                 return String::new();
             }
-            (ResultItem::Error(code, message), response_format) => {
-                let error = ApiError::new(*code, message).to_json();
+            (ResultItem::Error(error), response_format) => {
+                let error = error.to_json();
                 if matches!(response_format, ResponseFormat::Objects | ResponseFormat::Protobuf) {
                     return self.encode_final(&object([("errorMessage", error)]));
                 }
@@ -298,7 +300,7 @@ mod tests {
             live.starts_with(&format!("{header},\n")) && Json::parse_exact(&live).is_ok(),
             "{live}"
         );
-        let failed = [items[0].clone(), ResultItem::Error(SERVER_ERROR, "gone".to_owned())];
+        let failed = [items[0].clone(), ResultItem::failure(SqlState::SystemError, "gone")];
         for response_format in
             [ResponseFormat::Objects, ResponseFormat::Protobuf, ResponseFormat::Array]
         {

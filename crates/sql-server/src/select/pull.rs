@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use ottla_http_client::authority;
 use ottla_sql::engine::PullQuery;
-use ottla_sql::parser::syntax::{Expr, Query};
 use ottla_sql::row::RowValue;
 use ottla_streams::value::Value;
 use ottla_streams::{KafkaStreams, KeyQueryMetadata, State};
@@ -53,34 +52,14 @@ const HIDDEN_CAUSE: &str = "the cause is shown to users who may read its sources
 
 pub(super) async fn run(
     server: &Arc<Server>,
-    query: Query,
+    mut query: PullQuery,
     text: &str,
     session: Session,
 ) -> Result<QueryResult, ApiError> {
-    let metastore = server.metastore();
-    let owned_session = session.clone();
     let id = format!("query_{}", server.next_query_number());
     let warnings = WarningCollector::default();
-    let reporter = warnings.reporter(&id, metastore.engine.reporter.clone());
-    let is_quick = is_quick_to_plan(&query, text);
-    let prepare = move || {
-        let pull = if owned_session.properties.is_empty() && owned_session.functions.is_none() {
-            metastore.engine.pull_query(&query, &reporter)
-        } else {
-            let mut engine = metastore.engine.clone();
-            owned_session.apply_to(&mut engine);
-            engine.pull_query(&query, &reporter)
-        };
-        pull.map_err(|error| error.message)
-    };
-    let prepared = if is_quick {
-        prepare()
-    } else {
-        tokio::task::spawn_blocking(prepare)
-            .await
-            .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while reading: {error}")))?
-    };
-    let query = Arc::new(prepared.map_err(|message| ApiError::new(BAD_REQUEST, message))?);
+    query.reporter = Some(warnings.reporter(&id, server.metastore().engine.reporter.clone()));
+    let query = Arc::new(query);
     let Some(running) = server.query(&query.query) else {
         return Err(ApiError::new(BAD_REQUEST, format!("Query {} is not running", query.query)));
     };
@@ -103,16 +82,6 @@ pub(super) async fn run(
         rows: RowStream::Table(receiver),
         is_subscription: false,
     })
-}
-
-/// Returns true for a short query that only compares columns with constants. Planning it takes less
-/// time than a switch to another thread.
-fn is_quick_to_plan(query: &Query, text: &str) -> bool {
-    const TEXT_BYTES_MAX: usize = 500;
-    let computes = |part: &Expr| {
-        !matches!(part, Expr::Column(..) | Expr::Literal(_) | Expr::Compare(..) | Expr::And(..))
-    };
-    text.len() <= TEXT_BYTES_MAX && !query.expressions().any(|expression| expression.any(&computes))
 }
 
 /// Tracks which partitions have been read.

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
-use ottla_sql::budget::Reservation;
+use ottla_sql::budget::{MemoryBudget, Reservation};
 use ottla_sql::dropped_rows::{DropReason, DroppedRows};
 use ottla_sql::engine::{ResultRow, RowReceiver};
 use ottla_sql::expression::Supervisor;
@@ -28,7 +28,7 @@ use super::{
     ClientQueryDescription, POLL_TIMEOUT, QUEUE_CAPACITY, QueryResult, Registration, ResultItem,
     RowStream, push_queries_max,
 };
-use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::error::{ApiError, SERVER_ERROR};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
@@ -44,6 +44,7 @@ struct PushExecution {
     /// True to skip records without a key or a value, as ksqlDB's scalable push queries do.
     skips_nulls: bool,
     tasks: Tasks,
+    budget: Arc<MemoryBudget>,
     /// The memory of the tasks' state.
     reservation: Reservation,
     output: Output,
@@ -75,9 +76,7 @@ pub(super) async fn run(
         Arc::new(move |row| output.lock().push_back(row))
     };
     let sources = query.sources().map(str::to_owned).collect();
-    let query =
-        run_blocking(move || engine.client_query(&query, receiver).map_err(|error| error.message))
-            .await?;
+    let query = run_blocking(move || engine.client_query(&query, receiver)).await?;
     let description = ClientQueryDescription {
         columns: query.columns.clone(),
         sources,
@@ -89,7 +88,7 @@ pub(super) async fn run(
     let now = server.admin.cluster().now_ms();
     let tasks = run_blocking(move || {
         Tasks::start(query.topology, query.config, &counts, now)
-            .map_err(|error| error.message().to_owned())
+            .map_err(|error| ottla_sql::Error::new(error.message()))
     })
     .await?;
     let registration = server.client_queries.register(description, push_queries_max(server))?;
@@ -97,13 +96,15 @@ pub(super) async fn run(
     let client = sender.clone();
     let canceled = registration.cancelled.clone();
     let is_canceled = move || client.is_closed() || canceled.has_changed().unwrap_or(true);
+    let budget = query_budget().part();
     let push = PushExecution {
-        supervisor: Supervisor::new(&query_budget(), is_canceled),
+        supervisor: Supervisor::new(&budget, is_canceled),
         server: Arc::clone(server),
         inputs,
         skips_nulls: query.is_scalable && query.has_key,
         tasks,
-        reservation: query_budget().reserve(),
+        reservation: budget.reserve(),
+        budget,
         output,
         warnings,
         reporter,
@@ -121,12 +122,12 @@ pub(super) async fn run(
 
 /// Runs a step that may block, for example on a request to the schema registry.
 pub(super) async fn run_blocking<T: Send + 'static>(
-    step: impl FnOnce() -> Result<T, String> + Send + 'static,
+    step: impl FnOnce() -> ottla_sql::Result<T> + Send + 'static,
 ) -> Result<T, ApiError> {
     tokio::task::spawn_blocking(step)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while preparing: {error}")))?
-        .map_err(|message| ApiError::new(BAD_REQUEST, message))
+        .map_err(ApiError::from)
 }
 
 impl PushExecution {
@@ -140,13 +141,13 @@ impl PushExecution {
         // The supervisor may have noticed the termination first.
         let is_terminated = registration.cancelled.has_changed().unwrap_or(true);
         let outcome = if is_terminated { Ok(super::TERMINATED) } else { outcome };
+        let last = match outcome {
+            Ok(message) => ResultItem::Final(message),
+            Err(message) => ResultItem::failure_within(&self.budget, message),
+        };
         // Free the query's state now, because a stalled client may never take the last item.
         drop(self);
         drop(registration);
-        let last = match outcome {
-            Ok(message) => ResultItem::Final(message),
-            Err(message) => ResultItem::Error(SERVER_ERROR, message),
-        };
         // The client may have disconnected.
         let _ = sender.send(last).await;
     }

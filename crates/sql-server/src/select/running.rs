@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_sql::rules::Language;
 use ottla_sql::types::Column;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -26,7 +27,7 @@ pub(crate) struct ClientQueryDescription {
     /// Streams and tables that the query reads.
     pub sources: Vec<String>,
     pub topology: String,
-    pub is_standard: bool,
+    pub language: Language,
     /// The principal that started the query.
     pub owner: String,
 }

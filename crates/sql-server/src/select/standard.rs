@@ -1,4 +1,4 @@
-//! Standard push queries and one-time queries.
+//! The queries that run on the batch executor: subscriptions, and those that read their topics once.
 //!
 //! Like ksqlDB's push queries, they have no consumer group, topics or files. One input record can
 //! produce any number of rows, so the executor itself waits while the client's queue is full.
@@ -11,11 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
+use ottla_sql::SqlState;
+use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{InputTopic, ResultRow, RowOutput, StandardClientQuery};
 use ottla_sql::executor::ScanRange;
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
+use ottla_sql::standard::Plan;
 use ottla_streams::task::InputRecord;
 use ottla_streams::{Completeness, Error, ErrorKind, StreamsConfig, to_input_record};
 use ottla_world::Worker;
@@ -29,7 +32,7 @@ use super::warnings::WarningCollector;
 use super::{
     ClientQueryDescription, QueryResult, Registration, ResultItem, RowStream, push_queries_max,
 };
-use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
@@ -54,6 +57,7 @@ struct Client {
     /// Closes when the query is terminated or the server stops.
     canceled: watch::Receiver<bool>,
     warnings: WarningCollector,
+    budget: Arc<MemoryBudget>,
 }
 
 enum Reader {
@@ -83,30 +87,30 @@ impl Reader {
     }
 }
 
-/// Starts a query, or returns `None` if it does not run on the batch executor. The query's start offsets,
-/// and a one-time query's end offsets, are fixed when this returns, unless it waits for a view.
+/// Starts a query. Its start offsets, and a one-time query's end offsets, are fixed when this
+/// returns, unless it waits for a view.
 pub(super) async fn run(
     server: &Arc<Server>,
-    query: Query,
+    query: &Query,
+    plan: Plan,
     statement: &str,
     session: &Session,
-) -> Result<Option<QueryResult>, ApiError> {
-    let is_push = query.emit.is_some();
+) -> Result<QueryResult, ApiError> {
+    let is_push = query.is_subscription();
     let mut engine = server.metastore().engine.clone();
     session.apply_to(&mut engine);
-    let id = engine.standard_query_id(&query, server.next_query_number());
+    let id = engine.standard_query_id(query, server.next_query_number());
     let warnings = WarningCollector::default();
     let reporter = warnings.reporter(&id, engine.reporter.take());
     engine.reporter = Some(Arc::clone(&reporter));
-    engine.memory_budget = query_budget();
-    let is_subscription = query.is_subscription();
-    let sources: Vec<_> =
-        engine.catalog.expand_views(&query).sources().map(str::to_owned).collect();
-    let plan = move || engine.standard_query(&query).map_err(|error| error.message);
-    let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
+    let budget = query_budget().part();
+    engine.memory_budget = Arc::clone(&budget);
+    let language = engine.language(query, session.requested_language(&engine));
+    let sources: Vec<_> = engine.catalog.expand_views(query).sources().map(str::to_owned).collect();
+    let mut query = run_blocking(move || engine.batch_query(&plan)).await?;
     let views = AwaitedViews::new(server, session, sources.iter().map(String::as_str));
     let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
-    let start = if pending.is_some() && (is_subscription || !is_push) {
+    let start = if pending.is_some() {
         Start::AfterCatchUp { views, is_push }
     } else {
         let reader = Reader::open(server, &query.topics, &query.ranges, &query.config, is_push);
@@ -118,15 +122,15 @@ pub(super) async fn run(
         columns: columns.clone(),
         sources,
         topology: query.explanation.clone(),
-        is_standard: true,
+        language,
         ..ClientQueryDescription::new(id.clone(), statement, session)
     };
     let registration = server.client_queries.register(description, push_queries_max(server))?;
     let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);
-    let client = Client { items, canceled: registration.cancelled.clone(), warnings };
+    let client = Client { items, canceled: registration.cancelled.clone(), warnings, budget };
     let watched = client.clone();
     let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
-    query.set_supervisor(Supervisor::new(&query_budget(), is_canceled));
+    query.set_supervisor(Supervisor::new(&client.budget, is_canceled));
     let execution = execute(Arc::clone(server), query, start, reporter, client.clone());
     let execution = async move {
         tokio::select! {
@@ -144,7 +148,7 @@ pub(super) async fn run(
         let outcome = outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}")));
         client.end(outcome, is_push, registration).await;
     });
-    Ok(Some(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription }))
+    Ok(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription: is_push })
 }
 
 /// Runs a query on its own thread. The allocator keeps freed memory for the thread that allocated it,
@@ -172,7 +176,7 @@ async fn execute(
                 }
                 let reader =
                     Reader::open(&server, &query.topics, &query.ranges, &query.config, is_push);
-                reader.await.map_err(|error| error.message)?
+                reader.await.map_err(|error| error.to_string())?
             }
         };
         match reader {
@@ -329,12 +333,14 @@ impl Client {
     async fn end(self, outcome: Outcome, is_push: bool, registration: Registration) {
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
-            Err(message) if !self.is_canceled() => ResultItem::Error(SERVER_ERROR, message),
+            Err(message) if !self.is_canceled() => {
+                ResultItem::failure_within(&self.budget, message)
+            }
             Err(_) if is_push => ResultItem::Final(super::TERMINATED),
             // Some formats omit the final message, and a partial answer must not look complete.
-            Err(_) => ResultItem::Error(
-                SERVER_ERROR,
-                "The query was terminated before its result was complete.".to_owned(),
+            Err(_) => ResultItem::failure(
+                SqlState::QueryCanceled,
+                "The query was terminated before its result was complete.",
             ),
         };
         // A stalled client may never take the last item.

@@ -13,7 +13,7 @@ use ottla_sql::Engine;
 use ottla_sql::engine::{TopicFilter, TopicSize};
 use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
 
-use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::error::{ApiError, SERVER_ERROR};
 use crate::rights::{self, Action, Rights};
 use crate::server::Server;
 use crate::statements::{Session, check_readable};
@@ -31,7 +31,7 @@ pub(crate) async fn infer_sources(
         metastore.engine.catalog.type_name(name).is_some() || metastore.waiting.contains_key(name)
     };
     let undeclared: Vec<_> = names.iter().copied().filter(|name| !is_declared(name)).collect();
-    if undeclared.is_empty() || !session.allows_standard(server) {
+    if undeclared.is_empty() {
         return Ok(Vec::new());
     }
     let topics = visible_topics(server, session).await?;
@@ -39,8 +39,7 @@ pub(crate) async fn infer_sources(
     session.apply_to(&mut engine);
     let mut sources = Vec::new();
     for name in undeclared {
-        let found = find_topic(name, topics.keys().map(String::as_str))
-            .map_err(|error| ApiError::new(BAD_REQUEST, error.message))?;
+        let found = find_topic(name, topics.keys().map(String::as_str))?;
         let Some(topic) = found else { continue };
         rights::authorize(server, session, &engine, Action::ReadTopic(topic)).await?;
         check_readable(server, topic).await?;
@@ -104,8 +103,10 @@ async fn infer_source(
     let schemas = Arc::clone(&engine.schemas);
     let name = name.to_owned();
     super::push::run_blocking(move || {
-        InferredSource::new(&name, &topic, sample, &*schemas)
-            .map_err(|error| format!("Cannot infer the columns of topic '{}': {error}", topic.name))
+        InferredSource::new(&name, &topic, sample, &*schemas).map_err(|error| {
+            let message = format!("Cannot infer the columns of topic '{}': {error}", topic.name);
+            ottla_sql::Error::new(message)
+        })
     })
     .await
 }

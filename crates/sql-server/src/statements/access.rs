@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::admin::{AclOperation, TopicRef};
 use ottla_sql::Engine;
 use ottla_sql::engine::TopicFilter;
+use ottla_sql::error::refuse;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
@@ -20,23 +21,22 @@ use crate::server::Server;
 const PAGE_SIZE: i32 = 2000;
 
 /// Rejects the deletion of a read-only topic.
-pub(super) fn check_deletable(engine: &Engine, statement: &Statement) -> Result<(), String> {
+pub(super) fn check_deletable(engine: &Engine, statement: &Statement) -> ottla_sql::Result<()> {
     let source = topic_to_delete(statement, engine);
     source.map_or(Ok(()), |source| check(engine, "delete", &source.format.topic))
 }
 
 /// Rejects a query that writes to a read-only topic.
-pub(super) fn check_writable(engine: &Engine, topic: &str) -> Result<(), String> {
+pub(super) fn check_writable(engine: &Engine, topic: &str) -> ottla_sql::Result<()> {
     check(engine, "insert into", topic)
 }
 
-fn check(engine: &Engine, action: &str, topic: &str) -> Result<(), String> {
-    let read_only = TopicFilter::read_only(&engine.settings).map_err(|error| error.message)?;
+fn check(engine: &Engine, action: &str, topic: &str) -> ottla_sql::Result<()> {
+    let read_only = TopicFilter::read_only(&engine.settings)?;
     if read_only.contains(topic) {
-        Err(format!("Cannot {action} read-only topic: {topic}"))
-    } else {
-        Ok(())
+        refuse!(InsufficientPrivilege, "Cannot {action} read-only topic: {topic}");
     }
+    Ok(())
 }
 
 /// Rejects statements on topics that the server is not authorized to read or write.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_sql::SqlState;
 use ottla_sql::catalog::Source;
 use ottla_sql::engine::Explanation;
 use ottla_sql::functions::description as description_of;
@@ -292,7 +293,8 @@ pub(super) async fn explain(
             let message = format!(
                 "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
             );
-            return Err(ApiError::for_statement(message, &parsed.text));
+            return Err(ApiError::for_statement(message, &parsed.text)
+                .with_state(SqlState::UndefinedObject));
         };
         let is_shown = |query: &QueryHandle| query.query.id == running.query.id;
         let remote = queries::for_statistics(server, session, is_shown).await;
@@ -320,18 +322,18 @@ pub(super) async fn explain(
         engine.topics = topics;
         owned_session.apply_to(&mut engine);
         if stores_plans {
-            engine.select_window_partitioning(&explained)?;
+            engine.select_window_partitioning(&explained).map_err(ottla_sql::Error::new)?;
         }
-        let explanation = engine.explain(&explained).map_err(|error| error.message)?;
-        Ok::<_, String>((explained, explanation))
+        let explanation = engine.explain(&explained)?;
+        Ok::<_, ottla_sql::Error>((explained, explanation))
     };
     let result = tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while explaining: {error}")))?;
     let (explained, explanation) = match result {
         Ok(explained) => explained,
-        Err(message) => {
-            let error = notices.explain(ApiError::for_statement(message, &parsed.text));
+        Err(error) => {
+            let error = notices.explain(ApiError::from(error).in_statement(&parsed.text));
             return Err(undeclared::with_declaration_hint(server, session, &inputs, error).await);
         }
     };
@@ -366,7 +368,7 @@ pub(super) fn function(server: &Server, name: &str) -> Result<Json, ApiError> {
     let functions = &metastore.engine.functions;
     let name = name.to_uppercase();
     if !functions.is_known(&name) {
-        return Err(ApiError::new(BAD_REQUEST, functions.unknown_function_error(&name).message));
+        return Err(functions.unknown_function_error(&name).into());
     }
     let kind = match () {
         () if functions.is_aggregate(&name) => "AGGREGATE",

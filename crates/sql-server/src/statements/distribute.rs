@@ -88,9 +88,7 @@ pub(super) async fn build_command(
         let select_rules = move || {
             match earlier {
                 None => engine.select_window_partitioning(&statement)?,
-                Some(EarlierRun::Never) => engine.set_headless(None),
-                Some(EarlierRun::With(choices)) => engine.set_headless(Some(choices)),
-                Some(EarlierRun::EarlierRelease) => engine.select_version_by_topics(&statement),
+                Some(earlier) => earlier.prepare(&mut engine, &statement),
             }
             Ok::<_, String>((engine.sources_to_sample(&statement.statement), engine))
         };
@@ -165,7 +163,7 @@ async fn plan_statement(
     let planned = tokio::task::spawn_blocking(move || engine.plan(&statement))
         .await
         .map_err(|error| planning_failed(&error))?;
-    planned.map_err(|error| ApiError::for_statement(error.error.message, &parsed.text))
+    planned.map_err(|error| ApiError::from(error.error).in_statement(&parsed.text))
 }
 
 fn planning_failed(error: &JoinError) -> ApiError {

@@ -52,7 +52,7 @@ pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     let reason = || format!("cannot run the statements of {}", path.display());
     let text = std::fs::read_to_string(path)
         .map_err(|error| StartError::new(reason(), error).hint("specify a readable file"))?;
-    let to_error = |error: ApiError| StartError::new(reason(), error.message);
+    let to_error = |error: ApiError| StartError::new(reason(), error.to_string());
     let session = Session::for_server();
     let statements = session.parse(server, &text).map_err(to_error)?;
     let memory = Memory::new(server);
@@ -72,13 +72,14 @@ impl FileRun<'_> {
         };
         let restored = self.restore_inputs(statement, command.text()).await?;
         let topics = self.server.topics().await?;
+        let earlier =
+            self.runs.find(&self.memory, &self.server.metastore().engine, &command).await?;
         let (engine, _) =
-            dry_run(self.server, vec![command.clone()], topics, &self.session).await?;
+            dry_run(self.server, vec![command.clone()], topics, &self.session, Some(earlier))
+                .await?;
         if let Some(statement) = statement.filter(|statement| is_session_statement(statement)) {
             return self.session.apply(statement);
         }
-        let earlier =
-            self.runs.find(&self.memory, &self.server.metastore().engine, &command).await?;
         let built =
             distribute::build_command(self.server, &command, &self.session, &engine, Some(earlier))
                 .await?;

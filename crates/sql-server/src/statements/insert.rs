@@ -12,7 +12,7 @@ use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Expr, Statement};
 
 use super::{Session, is_session_statement};
-use crate::error::{ApiError, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
 use crate::rights::{Action, Rights, Scope};
 use crate::server::{Metastore, Server};
 
@@ -84,7 +84,7 @@ pub(super) fn has_only_inserts(parsed: &[Parsed]) -> bool {
 /// Returns the engine's settings with the session's overrides applied.
 pub(crate) fn effective_settings(metastore: &Metastore, session: &Session) -> Settings {
     let mut settings = metastore.engine.settings.clone();
-    settings.extend(session.properties.clone());
+    session.extend_settings(&mut settings);
     settings
 }
 
@@ -125,8 +125,10 @@ pub(super) async fn run(
             for values in rows {
                 let record =
                     metastore.engine.build_insert_record(target, columns, values, &settings);
-                records
-                    .push((record.map_err(|error| rejection(&error.message))?, Arc::clone(&text)));
+                records.push((
+                    record.map_err(|error| ApiError::from(error).in_statement(&parsed.text))?,
+                    Arc::clone(&text),
+                ));
             }
             if !session.is_enabled(&owned_server, ENABLED_SETTING) {
                 is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
@@ -140,13 +142,13 @@ pub(super) async fn run(
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
     let (records, texts): (Vec<_>, Vec<_>) = made?.into_iter().unzip();
     let InsertOutcome { written, failure } = produce(server, records).await;
-    let Some((index, ApiError { mut message, .. })) = failure else {
+    let Some((index, mut error)) = failure else {
         return Ok(());
     };
     if texts.len() > 1 {
-        message = format!("{message}\n{}", describe_written(&written, texts.len()));
+        error.message += &format!("\n{}", describe_written(&written, texts.len()));
     }
-    Err(ApiError::for_statement(message, &texts[index]))
+    Err(ApiError { code: BAD_REQUEST, ..error }.in_statement(&texts[index]))
 }
 
 /// Inserts the rows that precede the first invalid one.
@@ -173,7 +175,7 @@ pub(crate) async fn write_rows(
         for values in &rows {
             match metastore.engine.build_insert_record(&target, &columns, values, &settings) {
                 Ok(record) => records.push(record),
-                Err(error) => return (records, Some(ApiError::new(BAD_STATEMENT, error.message))),
+                Err(error) => return (records, Some(error.into())),
             }
         }
         (records, None)

@@ -10,7 +10,7 @@ use axum::http::{Method, Request, header};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_sql::Engine;
-use ottla_sql::engine::{KSQLDB_HEADING, STANDARD_HEADING};
+use ottla_sql::engine::heading;
 use ottla_sql::json::Json;
 use ottla_sql::parser::quoted;
 
@@ -234,7 +234,7 @@ fn push_entry(query: &ClientQueryDescription) -> Json {
 }
 
 fn push_description(server: &Server, query: &ClientQueryDescription) -> Json {
-    let heading = if query.is_standard { STANDARD_HEADING } else { KSQLDB_HEADING };
+    let heading = heading(query.language);
     let listener = server.config.listeners.first().map_or("", String::as_str);
     let mut description = object([
         ("id", text(&query.id)),

@@ -10,14 +10,14 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_audit::{Caller, Effects};
 use ottla_http_server::{Login, RequestInfo};
 use ottla_sql::Engine;
-use ottla_sql::engine::{columns_from_json, columns_to_json};
+use ottla_sql::engine::{columns_from_json, columns_to_json, requested_language};
 use ottla_sql::expression::{Settings, is_enabled};
 use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{Parameter, check_size, parse_script, parse_with_parameters};
-use ottla_sql::rules::STANDARD_SETTING;
+use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::stored::{read_row, write_row};
 use ottla_sql::types::Column;
 use ottla_sql::undeclared::InferredSource;
@@ -38,6 +38,9 @@ pub(crate) const PARAMETERS: &str = "request.ottla.query.parameters";
 pub(crate) struct Session {
     /// Settings, without the `ksql.streams.` prefix.
     pub properties: BTreeMap<String, String>,
+    /// The language that the request selects for pull queries. It is not among the `properties`,
+    /// because stored statements do not depend on it.
+    pub language: Option<Language>,
     /// Values to substitute for `${name}`.
     pub variables: HashMap<String, String>,
     /// Offset of a command that must be applied before the request runs.
@@ -168,13 +171,19 @@ impl Session {
     }
 
     fn set(&mut self, key: &str, value: &str) {
-        self.properties.insert(strip_streams_prefix(key).to_owned(), value.to_owned());
+        match strip_streams_prefix(key) {
+            LANGUAGE_PROPERTY => self.language = Language::from_name(value),
+            key => drop(self.properties.insert(key.to_owned(), value.to_owned())),
+        }
     }
 
     /// Applies a `SET`, `UNSET`, `DEFINE` or `UNDEFINE` statement.
     pub fn apply(&mut self, statement: &Statement) -> Result<(), ApiError> {
         match statement {
             Statement::Set(key, value) => self.set(key, value),
+            Statement::Unset(key) if strip_streams_prefix(key) == LANGUAGE_PROPERTY => {
+                self.language = None
+            }
             Statement::Unset(key) => drop(self.properties.remove(strip_streams_prefix(key))),
             Statement::Define(name, value) => {
                 self.variables.insert(name.clone(), value.clone());
@@ -185,15 +194,23 @@ impl Session {
         Ok(())
     }
 
+    /// Overrides settings with those of the session.
+    pub fn extend_settings(&self, settings: &mut Settings) {
+        settings.extend(self.properties.clone());
+        if let Some(language) = self.language {
+            settings.insert(LANGUAGE_PROPERTY.to_owned(), language.name().to_owned());
+        }
+    }
+
     /// Applies the session's settings and inferred sources to an engine, and returns the engine's
     /// previous settings.
     pub fn apply_to(&self, engine: &mut Engine) -> Settings {
         let request_property = engine.settings.clone();
-        engine.settings.extend(self.properties.clone());
+        self.extend_settings(&mut engine.settings);
         for InferredSource { source, .. } in &self.inferred {
             engine.catalog.sources.insert(source.name.clone(), Arc::clone(source));
         }
-        let inputs = self.view_inputs.iter().map(|input| &input.source);
+        let inputs = self.view_inputs.iter().chain(&self.inferred).map(|input| &input.source);
         engine.inferred = inputs.map(|source| (source.name.clone(), Arc::clone(source))).collect();
         if let Some(functions) = &self.functions {
             engine.functions = Arc::clone(functions);
@@ -202,13 +219,9 @@ impl Session {
         request_property
     }
 
-    /// Returns true if standard SQL is enabled for the session's statements.
-    pub fn allows_standard(&self, server: &Server) -> bool {
-        if self.properties.contains_key(STANDARD_SETTING) {
-            is_enabled(&self.properties, STANDARD_SETTING)
-        } else {
-            is_enabled(&server.metastore().engine.settings, STANDARD_SETTING)
-        }
+    /// Returns the language that the session selects, or else the server's default.
+    pub fn requested_language(&self, engine: &Engine) -> Language {
+        self.language.unwrap_or_else(|| requested_language(&engine.settings))
     }
 
     /// Returns true unless the session or the server sets the setting to `false`. Requests cannot
@@ -238,8 +251,8 @@ impl Session {
         };
         let parsed = parsed.map_err(|error| ApiError {
             code: BAD_STATEMENT,
-            message: error.message,
             statement: Some((statements.to_owned(), Vec::new())),
+            ..error.into()
         })?;
         for command in &parsed {
             check_overrides(&server.config, command)?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_settings::{is_secret, without_logins};
+use ottla_sql::SqlState;
 use ottla_sql::catalog::Source;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
@@ -101,7 +102,10 @@ pub(super) async fn run(
             };
             list("variables", "variables", variables.into_iter().map(variable).collect())
         }
-        _ => return Err(ApiError::new(BAD_REQUEST, "The statement is not supported")),
+        _ => {
+            return Err(ApiError::new(BAD_REQUEST, "The statement is not supported")
+                .with_state(SqlState::FeatureNotSupported));
+        }
     })
 }
 

@@ -16,7 +16,7 @@ use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
 use ottla_state_topic::REPLICAS;
 
 use super::Session;
-use crate::error::{ApiError, BAD_STATEMENT, FORBIDDEN_TOPIC};
+use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, FORBIDDEN_TOPIC};
 use crate::server::Server;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -99,7 +99,7 @@ pub(super) async fn ensure_topic(
     };
     let size = size.map_err(|error| match error.code {
         FORBIDDEN_TOPIC => error.in_statement(&parsed.text),
-        _ => ApiError::for_statement(error.message, &parsed.text),
+        _ => ApiError { code: BAD_REQUEST, ..error }.in_statement(&parsed.text),
     })?;
     Ok(EnsuredTopic { size, is_new: !existing.contains_key(topic) })
 }

@@ -58,11 +58,11 @@ pub(super) async fn with_declaration_hint(
     let Some(name) = inputs.iter().find(is_missing) else { return error };
     // If the topic cannot be sampled, the original error is still correct.
     for inferred in infer_sources(server, session, &[name]).await.unwrap_or_default() {
-        error.message += &format!(
-            "\nA persistent query cannot read topic '{}' without a declaration. Run this first:\n{}",
+        error = error.with_hint(format!(
+            "A persistent query cannot read topic '{}' without a declaration. Run this first:\n{}",
             inferred.source.format.topic,
             inferred.declaration()
-        );
+        ));
     }
     error
 }

@@ -14,7 +14,7 @@ use super::dropped_rows::DropTotals;
 use super::queries::{self, ListedQuery};
 use super::statistics::TaskFigures;
 use super::{Session, list};
-use crate::error::{ApiError, BAD_REQUEST};
+use crate::error::ApiError;
 use crate::json::{field, number, object, strings, text};
 use crate::select::infer_sources;
 use crate::server::Server;
@@ -179,8 +179,7 @@ pub(super) async fn describe_plain(
     let view_inputs = infer_sources(server, session, &names).await?;
     Session { view_inputs, ..session.clone() }.apply_to(&mut engine);
     let definition = view.definition.clone();
-    let columns = tokio::task::block_in_place(|| engine.plain_view_columns(&definition))
-        .map_err(|error| ApiError::new(BAD_REQUEST, error.message))?;
+    let columns = tokio::task::block_in_place(|| engine.plain_view_columns(&definition))?;
     let empty = || Json::Array(Vec::new());
     let description = object([
         ("name", text(name)),

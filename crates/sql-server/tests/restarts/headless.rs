@@ -36,7 +36,7 @@ fn queries_keep_their_inferred_columns_and_new_queries_see_new_fields() {
             "CREATE TABLE c (id STRING PRIMARY KEY) WITH (KAFKA_TOPIC='customers', VALUE_FORMAT='AVRO');
              CREATE TABLE o (id STRING PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='DELIMITED');
              CREATE TABLE ksqldb WITH (VALUE_FORMAT='JSON') AS SELECT o.id, n, email, city FROM o JOIN c ON o.id = c.id;
-             CREATE TABLE standard WITH (VALUE_FORMAT='JSON') AS SELECT n, c.* FROM (SELECT * FROM o) o JOIN c ON o.id = c.id;
+             CREATE MATERIALIZED VIEW viewed AS SELECT n, c.* FROM (SELECT * FROM o) o JOIN c ON o.id = c.id;
              {more}"
         );
         std::fs::write(&file, statements).expect("written");
@@ -57,7 +57,7 @@ fn queries_keep_their_inferred_columns_and_new_queries_see_new_fields() {
         start("second", "CREATE TABLE zips WITH (VALUE_FORMAT='JSON') AS SELECT id, zip FROM c;");
     send("orders", b"2");
     sql.wait_for("SELECT n, email, city FROM ksqldb;", r#"[2,"a@x","Graz"]"#);
-    sql.wait_for("SELECT * FROM standard;", r#"2,"Ann","a@x","Graz"]"#);
+    sql.wait_for("SELECT * FROM viewed;", r#"2,"Ann","a@x","Graz"]"#);
     sql.wait_for("SELECT zip FROM zips;", r#"["?"]"#);
     sql.stop();
     cluster.runtime.block_on(registry.stop());

@@ -3,8 +3,8 @@
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 
-use super::standard::{server, wait_for_rows};
 use super::topics::wait_until;
+use super::views::{server, wait_for_rows};
 use super::*;
 
 /// Several times the interval of heartbeats and of exactly-once commits.
@@ -44,18 +44,18 @@ fn idle_queries_write_nothing_and_resume_on_two_servers() {
     let cluster = Cluster::start();
     let settings = [
         ("processing.guarantee", "exactly_once_v2"),
-        ("ottla.sql.watermark.delay.ms", "0"),
         ("ottla.sql.watermark.idle.ms", "200"),
         ("ksql.streams.heartbeat.interval.ms", "200"),
     ];
     let mut first = server(&cluster, "first", &settings);
     let mut second = server(&cluster, "second", &settings);
     first.run(
-        "CREATE STREAM s (k INT KEY, t BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='t');
+        "CREATE STREAM s (k INT KEY, t BIGINT, WATERMARK FOR t AS t - INTERVAL '0' SECOND) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=4);
          CREATE TABLE u (k INT PRIMARY KEY, v INT, t BIGINT) WITH (KAFKA_TOPIC='u', VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='t');
-         CREATE TABLE pairs AS SELECT COUNT(*) AS n FROM u a JOIN u b ON a.v = b.v;
-         CREATE TABLE sums AS SELECT window_start, window_end, SUM(v) AS total
-             FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '1' SECOND)) w JOIN u ON w.k = u.k GROUP BY 1, 2;
+         CREATE MATERIALIZED VIEW pairs AS SELECT COUNT(*) AS n FROM u a JOIN u b ON a.v = b.v;
+         CREATE MATERIALIZED VIEW sums AS SELECT window_start, window_end, SUM(v) AS total
+             FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '1' SECOND)) w
+             JOIN u FOR SYSTEM_TIME AS OF w.t AS u ON w.k = u.k GROUP BY 1, 2 EMIT FINAL;
          INSERT INTO u VALUES (1, 10, 1); INSERT INTO s VALUES (1, 100);",
     );
     wait_for_rows(&first, "SELECT n FROM pairs;", "[1]");

@@ -10,8 +10,9 @@ mod idle;
 mod push;
 mod repairs;
 mod replacements;
-mod standard;
+mod stored_standard;
 mod topics;
+mod views;
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};

@@ -113,28 +113,24 @@ fn a_rebuilt_table_loses_only_its_leftover_rows() {
         sql.run(&format!(
             "CREATE STREAM s (k INT KEY, v INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON', PARTITIONS=2);
              CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON');
-             {} {} {}
+             {} {}
              INSERT INTO s VALUES (1, 1); INSERT INTO s VALUES (2, 2); INSERT INTO s VALUES (3, 3);",
-            table("standard", "t GROUP BY 1"),
             table("ksqldb", "t GROUP BY v"),
-            table("kept", "s GROUP BY 1"),
+            table("kept", "s GROUP BY v"),
         ));
         let keys = |name: &str| format!("SELECT SUM(v) FROM {name};");
-        for name in ["standard", "ksqldb", "kept"] {
+        for name in ["ksqldb", "kept"] {
             sql.wait_for(&keys(name), "[6]");
         }
         sql.run("TERMINATE ALL;");
-        let response = sql.run(&table("kept", "s WHERE v > 1 GROUP BY 1")).to_string();
+        let response = sql.run(&table("kept", "s WHERE v > 1 GROUP BY v")).to_string();
         assert!(response.contains("keeps the earlier rows"), "{response}");
-        for (name, group) in [("standard", "1"), ("ksqldb", "v")] {
-            let response = sql.run(&table(name, &format!("t WHERE v > 1 GROUP BY {group}")));
-            assert!(!response.to_string().contains("earlier rows"), "{response}");
-        }
-        for name in ["STANDARD", "KSQLDB"] {
-            sql.wait_for(&keys(name), "[5]");
-            let topic = format!("{service}{name}");
-            assert_eq!(deleted_keys(&cluster, &topic), [vec![0, 0, 0, 1]]);
-        }
+        let response = sql.run(&table("ksqldb", "t WHERE v > 1 GROUP BY v"));
+        assert!(!response.to_string().contains("earlier rows"), "{response}");
+        sql.wait_for(&keys("ksqldb"), "[5]");
+        assert_eq!(deleted_keys(&cluster, &format!("{service}KSQLDB")), [vec![0, 0, 0, 1]]);
+        let response = sql.run("CREATE TABLE lasting WITH (RETENTION_MS=5000) AS SELECT * FROM t;");
+        assert!(response.to_string().contains("RETENTION_MS does not"), "{response}");
         sql.wait_for(&keys("kept"), "[6]");
         sql.stop();
     }

@@ -41,6 +41,7 @@ impl Engine {
         self.is_headless = true;
         self.context.version = PlanVersion::LATEST;
         self.context.choices = choices;
+        self.context.is_from_earlier_release = false;
     }
 
     /// Returns the sources whose keys must be sampled before a statement is planned: those that a new

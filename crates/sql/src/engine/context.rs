@@ -18,6 +18,8 @@ pub(super) struct PlanningContext {
     pub choices: Option<QueryChoices>,
     /// Whether a sample has shown that a joined source was partitioned in another way.
     pub has_misplaced_key: bool,
+    /// Whether an earlier release has run the statement from a queries file.
+    pub is_from_earlier_release: bool,
     /// Present if the statement was accepted before. Checks added by later releases must not
     /// reject it.
     pub replay: Option<Replay>,

@@ -52,6 +52,7 @@ impl Engine {
         };
         if !or_replace {
             refuse!(
+                DuplicateTable,
                 "Cannot add {} '{name}': A {} with the same name already exists",
                 kind.name(),
                 existing.kind.name()
@@ -59,12 +60,14 @@ impl Engine {
         }
         if existing.is_read_only {
             refuse!(
+                FeatureNotSupported,
                 "Cannot add {0} '{name}': CREATE OR REPLACE is not supported on source {0}s.",
                 kind.name()
             );
         }
         if existing.kind != kind {
             refuse!(
+                DuplicateTable,
                 "Cannot add {} '{name}': A {} with the same name already exists",
                 kind.name(),
                 existing.kind.name()
@@ -78,6 +81,7 @@ impl Engine {
         let name = &create.name;
         if create.or_replace && create.is_source {
             refuse!(
+                FeatureNotSupported,
                 "Cannot add {0} '{name}': CREATE OR REPLACE is not supported on source {0}s.",
                 kind.name()
             );
@@ -147,6 +151,7 @@ impl Engine {
             with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
         if existing.is_none() && partitions.is_none() {
             refuse!(
+                UndefinedTable,
                 "Topic '{topic}' does not exist. If you want to create a new topic for the {} please re-run the statement \
                  providing the required 'PARTITIONS' configuration in the WITH clause (and optionally 'REPLICAS'). For \
                  example: CREATE {} {} (...) WITH (KAFKA_TOPIC='{topic}', PARTITIONS=1);",
@@ -261,7 +266,7 @@ impl Engine {
                 );
             }
             if columns.iter().any(|column: &Column| column.name == element.name) {
-                refuse!("Duplicate column names: {}", element.name);
+                refuse!(DuplicateColumn, "Duplicate column names: {}", element.name);
             }
             check_header(&element.constraint, &element.kind)?;
             let name = element.name.clone();
@@ -317,6 +322,7 @@ impl Engine {
                 return Ok(Vec::new());
             }
             refuse!(
+                UndefinedObject,
                 "Schema for message {}s on topic '{}' does not exist in the Schema Registry.\nSubject: {subject}",
                 part.to_lowercase(),
                 subject.rsplit_once('-').map_or(subject, |(topic, _)| topic)
@@ -439,7 +445,7 @@ impl Engine {
     ) -> Result<StatementOutcome> {
         self.check_not_view(name)?;
         let Some(source) = self.catalog.sources.get(name) else {
-            refuse!("Source {name} does not exist.")
+            refuse!(UndefinedTable, "Source {name} does not exist.")
         };
         if source.is_read_only {
             refuse!(
@@ -455,12 +461,16 @@ impl Engine {
             );
         }
         if source.query.is_some() {
-            refuse!("ALTER command is not supported for CREATE ... AS statements.");
+            refuse!(
+                FeatureNotSupported,
+                "ALTER command is not supported for CREATE ... AS statements."
+            );
         }
         let mut changed = Source::clone(source);
         for (column, kind) in added {
             if changed.columns.iter().any(|existing| existing.name == *column) {
                 refuse!(
+                    DuplicateColumn,
                     "Cannot add column `{column}` to schema. A column with the same name already exists."
                 );
             }
@@ -486,6 +496,7 @@ impl Engine {
         let Some(timestamp) = timestamp else { return Ok(()) };
         let Some(column) = columns.iter().find(|column| column.name == timestamp.name) else {
             refuse!(
+                UndefinedColumn,
                 "The TIMESTAMP column set in the WITH clause does not exist in the schema: '{}'",
                 timestamp.name
             );

@@ -42,7 +42,7 @@ impl Engine {
         ];
         match self.application_settings().find(|(key, _)| UNSUPPORTED.contains(key)) {
             Some((key, _)) => refuse!(
-                "A standard query does not support the setting {key}. Remove the setting. The \
+                "A view does not support the setting {key}. Remove the setting. The \
                  query writes the records that it skips to the processing log."
             ),
             None => Ok(()),

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use super::{Engine, StatementOutcome};
+use super::{Engine, SelectPlan, StatementOutcome, ViewStores, requested_language};
 use crate::error::{Result, refuse};
 use crate::parser::syntax::{Parsed, Query, Statement};
-use crate::processing_errors::ErrorReporter;
+use crate::rules::Language;
 use crate::schemas::DryRunSchemas;
 use crate::types::Column;
 
 /// The first line of the explanation of a ksqlDB query.
-pub const KSQLDB_HEADING: &str = "Kind: ksqlDB query";
-/// The first line of the explanation of a standard query.
-pub const STANDARD_HEADING: &str = "Kind: standard query";
+pub(super) const KSQLDB_HEADING: &str = "Kind: ksqlDB query";
+/// The first line of the explanation of a query on the planner for PostgreSQL's language.
+pub(super) const STANDARD_HEADING: &str = "Kind: standard query";
 
 /// How a statement's query would run.
 pub struct Explanation {
@@ -49,44 +49,44 @@ impl Engine {
 
     /// Returns the columns that a query would return to a client.
     pub fn result_columns(&self, query: &Query) -> Result<Vec<Column>> {
-        // A lookup is allowed even if scans are disabled.
-        if query.emit.is_none() && self.reads_table(query) {
-            let discard: ErrorReporter = Arc::new(|_| {});
-            if let Ok(lookup) = self.pull_query(query, &discard) {
-                return Ok(lookup.columns);
-            }
-        }
         Ok(self.explain_select(query)?.columns)
     }
 
     fn explain_select(&self, query: &Query) -> Result<Explanation> {
+        let requested = requested_language(&self.settings);
+        let heading = heading(self.language(query, requested));
+        let (columns, topology, plan) =
+            match self.plan_select(query, requested, ViewStores::Complete)? {
+                SelectPlan::Push => {
+                    let client = self.client_query(query, Arc::new(|_| {}))?;
+                    let steps = self.planner().plan_for_client(query)?.rows;
+                    let plan = format!("{heading}\n{query}\n\n{steps}");
+                    (client.columns, client.topology.describe().to_string(), plan)
+                }
+                SelectPlan::Store(pull) => {
+                    let access = if pull.keys.is_some() { "Key lookup in" } else { "Scan of" };
+                    let store = format!("the state of {} (query {})", pull.source.name, pull.query);
+                    (
+                        pull.columns,
+                        String::new(),
+                        format!("{heading}\n{query:#}\n\n{access} {store}\n"),
+                    )
+                }
+                SelectPlan::Batch(plan) => {
+                    let batch = self.batch_query(&plan)?;
+                    let plan = format!("{heading}\n{query:#}\n\n{}", batch.explanation);
+                    (batch.columns, String::new(), plan)
+                }
+            };
         let sources = self.catalog.expand_views(query).sources().map(str::to_owned).collect();
-        if let Some(standard) = self.standard_query(query)? {
-            let plan = format!("{STANDARD_HEADING}\n{query:#}\n\n{}", standard.explanation);
-            return Ok(Explanation {
-                columns: standard.columns,
-                sources,
-                topology: String::new(),
-                plan,
-            });
-        }
-        if query.emit.is_none() {
-            let planned = self.finite_planner().plan_for_client(query)?;
-            let plan = format!("{KSQLDB_HEADING}\n{query:#}\n\n{}", planned.rows);
-            return Ok(Explanation {
-                columns: planned.columns,
-                sources,
-                topology: String::new(),
-                plan,
-            });
-        }
-        let client = self.client_query(query, Arc::new(|_| {}))?;
-        let steps = self.planner().plan_for_client(query)?.rows;
-        Ok(Explanation {
-            columns: client.columns,
-            sources,
-            topology: client.topology.describe().to_string(),
-            plan: format!("{KSQLDB_HEADING}\n{query}\n\n{steps}"),
-        })
+        Ok(Explanation { columns, sources, topology, plan })
+    }
+}
+
+/// Returns the first line of the explanation of a query in this language.
+pub fn heading(language: Language) -> &'static str {
+    match language {
+        Language::Ksqldb => KSQLDB_HEADING,
+        Language::Postgresql => STANDARD_HEADING,
     }
 }

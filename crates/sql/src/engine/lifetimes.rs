@@ -6,8 +6,6 @@ use crate::catalog::Source;
 use crate::environment::ResetPolicies;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Properties, SourceKind, Statement};
-use crate::standard::plan::{Operation, Windowing};
-use crate::standard::{self, Plan};
 
 impl Engine {
     /// Returns true if a statement that is about to run rebuilds a table from complete input. The keys
@@ -34,7 +32,9 @@ impl Engine {
     /// Returns the warnings for a statement that has this plan. The engine must not have run it yet.
     pub fn lifetime_warnings(&self, statement: &Statement, plan: &StatementPlan) -> Vec<String> {
         let mut warnings = Vec::new();
-        let Some(query) = &plan.query else { return warnings };
+        if plan.query.is_none() {
+            return warnings;
+        }
         if let Some(create) = self.restarted_table(statement)
             && let Some(reason) = self.reason_to_keep(create)
         {
@@ -48,7 +48,6 @@ impl Engine {
             && create.kind == SourceKind::Table
             && declared_retention_ms(&create.properties).is_some_and(|retention| retention >= 0)
             && sink.format.window.is_none()
-            && query.window_retention_ms.is_none()
         {
             warnings.push(format!(
                 "RETENTION_MS does not make the rows of {} expire. It applies only to a table of \
@@ -56,35 +55,7 @@ impl Engine {
                 create.name
             ));
         }
-        let standard = query.standard.as_ref().and_then(|_| self.standard_plan(statement));
-        let mut operations =
-            standard.iter().flat_map(|plan| &plan.nodes).map(|node| &node.operation);
-        if operations.any(|operation| matches!(operation, Operation::FirstRow(..))) {
-            warnings.push(
-                "Deduplication keeps an entry for every key, which never expires. To bound its \
-                 state, also partition by a window's bounds."
-                    .to_owned(),
-            );
-        }
         warnings
-    }
-
-    /// Returns the `RETENTION_MS` of a standard query whose table has one final row for each window.
-    pub(super) fn window_retention_ms(&self, statement: &Statement) -> Option<i64> {
-        let Statement::CreateAs(create) = statement else { return None };
-        let retention_ms = declared_retention_ms(&create.properties)?;
-        let expires = retention_ms >= 0
-            && create.kind == SourceKind::Table
-            && has_final_windows(&self.standard_plan(statement)?);
-        expires.then_some(retention_ms)
-    }
-
-    fn standard_plan(&self, statement: &Statement) -> Option<Plan> {
-        let kind = match statement {
-            Statement::CreateAs(create) => create.kind,
-            _ => SourceKind::Stream,
-        };
-        standard::plan_persistent(statement.query()?, &self.planner(), kind).ok()
     }
 
     /// Returns the statement if it replaces a table with a query that starts with empty state.
@@ -121,24 +92,4 @@ impl Engine {
 
 pub(super) fn declared_retention_ms(properties: &Properties) -> Option<i64> {
     property(properties, "RETENTION_MS")?.to_string().trim().parse().ok()
-}
-
-/// Returns true if each result row is written once, when a window of `TUMBLE`, `HOP` or `SESSION`
-/// closes.
-fn has_final_windows(plan: &Plan) -> bool {
-    let mut node = plan.result();
-    loop {
-        match &node.operation {
-            Operation::Project(_) | Operation::Filter(_) | Operation::Lookup(..) => {
-                node = &plan.nodes[node.inputs[0]];
-            }
-            Operation::Aggregate(aggregate) => {
-                return matches!(
-                    aggregate.window,
-                    Some(Windowing::Function(_) | Windowing::Bounds(_))
-                );
-            }
-            operation => return matches!(operation, Operation::WindowRank(..)),
-        }
-    }
 }

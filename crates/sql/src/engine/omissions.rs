@@ -5,27 +5,19 @@
 use std::collections::BTreeSet;
 
 use super::Engine;
-use crate::catalog::Source;
-use crate::executor::{PhysicalPlan, WATERMARK_IDLE};
-use crate::parser::syntax::{Query, SourceKind};
+use crate::parser::syntax::Query;
 use crate::plan::{REPARTITION_SOURCES, Relation};
-use crate::standard::plan::Operation;
-use crate::standard::{self, QueryMode};
 
 /// The ways in which a query can omit rows.
-#[derive(Default)]
 struct Omissions {
     assumes_partitioner: bool,
     reads_table_as_of_time: bool,
-    skips_idle_partitions: bool,
 }
 
 impl Engine {
     /// Returns the warning for a push query, if it can omit rows.
     pub fn push_omissions(&self, query: &Query) -> Option<String> {
-        let Ok(planned) = self.planner().plan_for_client(query) else {
-            return self.standard_omissions(query, QueryMode::Push)?.warning();
-        };
+        let planned = self.planner().plan_for_client(query).ok()?;
         let mut omissions = self.ksqldb_omissions(query, &planned.rows);
         // A push query joins topics with different partition counts in one task.
         let joined = self.directly_joined(query, &planned.rows);
@@ -35,9 +27,6 @@ impl Engine {
 
     /// Returns the warning for the running query with this ID and text, if it can omit rows.
     pub fn persistent_omissions(&self, id: &str, query: &Query) -> Option<String> {
-        if self.running.get(id)?.standard.is_some() {
-            return self.standard_omissions(query, QueryMode::Persistent)?.warning();
-        }
         let planned = self.planner().plan_for_client(query).ok()?;
         let mut omissions = self.ksqldb_omissions(query, &planned.rows);
         omissions.assumes_partitioner &= !self.join_inputs(id).is_empty();
@@ -48,7 +37,6 @@ impl Engine {
         Omissions {
             assumes_partitioner: self.directly_joined(query, rows).iter().any(|count| *count > 1),
             reads_table_as_of_time: rows.looks_up_table(),
-            ..Omissions::default()
         }
     }
 
@@ -59,23 +47,6 @@ impl Engine {
         let sources = self.query_sources(query);
         let joined = sources.iter().filter(|source| topics.contains(&&source.format.topic[..]));
         joined.map(|source| self.partition_count(source)).collect()
-    }
-
-    fn standard_omissions(&self, query: &Query, mode: QueryMode) -> Option<Omissions> {
-        let plan = standard::plan_query(query, &self.planner(), mode).ok()?;
-        let physical = PhysicalPlan::new(&plan, 1, &self.settings).ok()?;
-        let mut streams: Vec<&Source> = plan.sources().map(AsRef::as_ref).collect();
-        streams.retain(|source| source.kind == SourceKind::Stream);
-        // A partition can be left behind only by another one.
-        let has_several_partitions = streams.iter().any(|stream| {
-            self.partition_count(stream) > 1 || stream.format.topic != streams[0].format.topic
-        });
-        let mut operations = plan.nodes.iter().map(|node| &node.operation);
-        Some(Omissions {
-            assumes_partitioner: false,
-            reads_table_as_of_time: operations.any(|step| matches!(step, Operation::Lookup(..))),
-            skips_idle_partitions: physical.skips_idle_partitions() && has_several_partitions,
-        })
     }
 }
 
@@ -90,12 +61,6 @@ impl Omissions {
         }
         if self.reads_table_as_of_time {
             causes.push("a stream's row does not match table rows that arrive later".to_owned());
-        }
-        if self.skips_idle_partitions {
-            causes.push(format!(
-                "the next rows of an idle partition may be dropped as late (to wait for them, set \
-                 {WATERMARK_IDLE}=-1)"
-            ));
         }
         (!causes.is_empty()).then(|| {
             let causes = causes.join(", and ");

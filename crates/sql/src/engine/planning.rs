@@ -8,7 +8,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::context::{PlanningContext, Replay};
 use super::lifetimes::declared_retention_ms;
-use super::sink::{fit_to_sink, schema_mismatch};
+use super::sink::schema_mismatch;
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
 use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome, views};
 use crate::catalog::Source;
@@ -17,7 +17,7 @@ use crate::executor::QueryMonitor;
 use crate::expression::is_enabled;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::{PlannedQuery, QueryChoices};
-use crate::rules::{Rules, STANDARD_SETTING};
+use crate::rules::Rules;
 use crate::time::UTC;
 use crate::types::ColumnRole;
 
@@ -96,7 +96,6 @@ impl Engine {
                 Some(_) => self.context.version,
                 None => layout.map_or(self.context.version, |layout| layout.version),
             };
-            plan.rules = running.map_or(plan.rules, |running| running.rules);
             let window_retention_ms =
                 standard.as_ref().and_then(|_| self.window_retention_ms(&parsed.statement));
             plan.query = Some(QueryPlan {
@@ -130,6 +129,7 @@ impl Engine {
             rules: Rules::Legacy,
             choices: Some(QueryChoices::default()),
             has_misplaced_key: false,
+            is_from_earlier_release: false,
             replay: Some(Replay::default()),
         };
         let plan =
@@ -189,8 +189,6 @@ impl Engine {
         self.schemas = Arc::new(planned);
         let settings = self.settings.clone();
         plan.apply_settings(&mut self.settings);
-        // The statement was accepted, whether or not it uses extensions of ksqlDB's dialect.
-        self.settings.remove(STANDARD_SETTING);
         let replay = plan.query.as_ref().map(|query| Replay {
             application_id: query.application_id.clone(),
             node_numbers: query.node_numbers.clone(),
@@ -201,6 +199,7 @@ impl Engine {
             rules: plan.rules,
             choices: plan.query.as_ref().map(|query| query.choices),
             has_misplaced_key: false,
+            is_from_earlier_release: false,
             replay: Some(replay.unwrap_or_default()),
         };
         let executed = self.in_context(context, |engine| engine.execute_planned(parsed, plan));
@@ -312,16 +311,14 @@ impl Engine {
             (Statement::CreateAs(create), Some(source)) => (&create.query, source.clone()),
             (Statement::InsertSelect { target, query, .. }, _) => {
                 let Some(sink) = self.catalog.sources.get(target) else {
-                    refuse!("Source `{target}` does not exist.");
+                    refuse!(UndefinedTable, "Source `{target}` does not exist.");
                 };
                 (&**query, Source::clone(sink))
             }
             _ => refuse!("The columns of the result are not known yet."),
         };
         if let Some(layout) = &plan.standard {
-            let planned = fit_to_sink(self.plan_standard(&id, query, sink.kind)?, query, &sink)?;
-            let restored = self.restore_standard(&id, query, planned, layout)?;
-            return self.build_standard(id, query, restored, &sink);
+            return self.restore_stored_standard(id, query, &sink, layout);
         }
         let is_insert = matches!(parsed.statement, Statement::InsertSelect { .. });
         let time = sink.timestamp.as_ref().filter(|_| !is_insert).map(|time| &time.name[..]);
@@ -343,10 +340,8 @@ impl Engine {
             explanation: format!("The query cannot run: {error}"),
             materialization: None,
             standard: plan.standard.clone(),
-            definition: String::new(),
             used_columns: BTreeMap::new(),
             uses_watermark: false,
-            rules: self.context.rules,
         };
         self.running.insert(plan.id.clone(), running);
         self.choices.insert(plan.id.clone(), plan.choices);

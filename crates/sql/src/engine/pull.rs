@@ -1,81 +1,68 @@
-//! Pull queries on tables, which read the current rows from a running query's state store.
+//! ksqlDB's pull queries, and the queries that materialize source tables for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::explain::KSQLDB_HEADING;
 use super::select::PULL_HINT;
+use super::store_query::{RowStep, has_column};
+use super::stream_pull::one_time_plan;
 use super::{
-    Engine, Materialization, PersistentQuery, QueryChoices, RunningQuery, StatementOutcome,
+    Engine, Materialization, PersistentQuery, PullQuery, QueryChoices, RunningQuery, SelectPlan,
+    StatementOutcome,
 };
 use crate::catalog::{Source, WINDOW_COLUMNS};
-use crate::datum::{Datum, Row};
+use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
-use crate::expression::{Compiler, TypedExpr, is_enabled};
+use crate::expression::{Compiler, is_enabled};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
-use crate::plan::{Step, evaluate_or_null};
-use crate::processing_errors::{ErrorReporter, with_error_reporting};
+use crate::plan::Step;
+use crate::rules::Language;
 use crate::topology::TopologyBuilder;
 use crate::types::{Column, ColumnRole, SqlType};
 
-/// Maximum number of key lookups. A query with more keys scans the table instead.
-const LOOKUPS_MAX: usize = 1000;
 /// Maximum number of disjuncts in a condition when table scans are disabled.
 const DISJUNCTS_MAX: usize = 10_000;
 
-/// A query for the current rows of a table.
-pub struct PullQuery {
-    /// The table to read.
-    pub source: Arc<Source>,
-    /// ID of the query that materializes the table.
-    pub query: String,
-    /// State store that holds the table.
-    pub materialization: Materialization,
-    /// Result columns.
-    pub columns: Vec<Column>,
-    /// Keys to look up, or `None` to scan the table.
-    pub keys: Option<Vec<Row>>,
-    /// Maximum number of rows to return.
-    pub limit: Option<usize>,
-    filter: Option<TypedExpr>,
-    values: Vec<TypedExpr>,
-}
-
-impl PullQuery {
-    /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
-    /// clause.
-    pub fn result_row(&self, row: &Row) -> Option<Row> {
-        let passes = |condition: &TypedExpr| {
-            condition.evaluate(row).is_ok_and(|value| value == Datum::Boolean(true))
-        };
-        self.filter
-            .as_ref()
-            .is_none_or(passes)
-            .then(|| self.values.iter().map(|value| evaluate_or_null(value, row)).collect())
-    }
-}
-
 impl Engine {
-    /// Plans a pull query on a table. Expression errors are passed to `reporter` without a query
-    /// ID.
-    pub fn pull_query(&self, query: &Query, reporter: &ErrorReporter) -> Result<PullQuery> {
-        self.check_pull_clauses(query)?;
-        if let Some(source) = self.catalog.sources.get(&query.from.name) {
-            if source.view.is_some() {
-                return self.view_lookup(source, query, reporter);
-            }
-            self.check_predicates(source, query.filter.as_ref())?;
+    /// Plans a pull query.
+    pub(super) fn plan_pull(&self, query: &Query) -> Result<SelectPlan> {
+        self.check_limit(query)?;
+        self.check_pull_enabled()?;
+        let source = &self.catalog.sources[&query.from.name];
+        if source.kind == SourceKind::Table {
+            return self.plan_table_pull(source, query).map(SelectPlan::Store);
         }
+        self.check_stream_pull_enabled()?;
+        let planned = self.finite_planner(Language::Ksqldb).plan_for_client(query)?;
+        Ok(SelectPlan::Batch(one_time_plan(query, &planned)))
+    }
+
+    fn check_limit(&self, query: &Query) -> Result<()> {
+        if matches!(query.limit, Some(..0)) {
+            refuse!(
+                "Pull queries don't support negative integers in the LIMIT clause. {PULL_HINT}"
+            );
+        }
+        if query.limit.is_some()
+            && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled")
+        {
+            refuse!(
+                "LIMIT clause in pull queries is currently disabled. You can enable them by setting \
+                 ksql.query.pull.limit.clause.enabled=true. {PULL_HINT}"
+            );
+        }
+        Ok(())
+    }
+
+    fn plan_table_pull(&self, source: &Arc<Source>, query: &Query) -> Result<PullQuery> {
+        self.check_predicates(source, query.filter.as_ref())?;
         let planned = self
-            .finite_planner()
+            .finite_planner(Language::Ksqldb)
             .plan_for_client(query)
             .map_err(|error| with_statement(error, query))?;
-        let source = planned.first.clone();
-        let running = source.query.as_ref().and_then(|id| self.running.get_key_value(id));
-        let materialized =
-            running.and_then(|(id, running)| Some((id, running.materialization.as_ref()?)));
-        let Some((id, materialization)) = materialized else {
+        let Some(mut pull) = self.scan_store(source) else {
             refuse!(
                 "The `{0}` table isn't queryable. To derive a queryable table, you can do 'CREATE TABLE QUERYABLE_{0} AS \
                  SELECT * FROM {0}'. {PULL_HINT}",
@@ -83,33 +70,23 @@ impl Engine {
             );
         };
         let filter = query.filter.as_ref().map(unqualified);
-        let keys = match &filter {
-            Some(filter) => self.lookup_keys(&source, filter)?,
-            None => None,
-        };
-        if !is_enabled(&self.settings, "ksql.query.pull.table.scan.enabled") {
-            self.check_keyed(&source, filter.as_ref())?;
+        if let Some(filter) = &filter {
+            check_in_lists(source, filter)?;
+            pull.keys = self.lookup_keys(source, filter, Language::Ksqldb);
         }
-        let mut columns = planned.columns;
-        for (column, index) in columns.iter_mut().zip(&planned.key_indexes) {
+        if !is_enabled(&self.settings, "ksql.query.pull.table.scan.enabled") {
+            self.check_keyed(source, filter.as_ref())?;
+        }
+        pull.columns = planned.columns;
+        for (column, index) in pull.columns.iter_mut().zip(&planned.key_indexes) {
             column.role = if index.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
-        let with_reports =
-            |typed: &TypedExpr| with_error_reporting(typed, &planned.rows.columns, "", reporter);
-        let filter = match &*planned.rows.step {
-            Step::Filter(_, condition) => Some(with_reports(condition)),
-            _ => None,
-        };
-        Ok(PullQuery {
-            query: id.clone(),
-            materialization: materialization.clone(),
-            source,
-            columns,
-            keys,
-            limit: query.limit.map(|limit| usize::try_from(limit).unwrap_or(0)),
-            filter,
-            values: planned.values.iter().map(with_reports).collect(),
-        })
+        if let Step::Filter(_, condition) = &*planned.rows.step {
+            pull.steps.push(RowStep::Filter(condition.clone()));
+        }
+        pull.steps.push(RowStep::Project(planned.values));
+        pull.limit = query.limit.map(|limit| usize::try_from(limit).unwrap_or(0));
+        Ok(pull)
     }
 
     /// Creates and registers the query that materializes a source table for pull queries.
@@ -165,10 +142,8 @@ impl Engine {
             ),
             materialization: Some(Materialization::for_source(source)),
             standard: None,
-            definition: String::new(),
             used_columns: BTreeMap::new(),
             uses_watermark: false,
-            rules: self.context.rules,
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;
@@ -219,95 +194,6 @@ impl Engine {
             message = message.take().or(found);
         });
         message.map_or(Ok(()), |message| Err(Error::new(message)))
-    }
-
-    /// Evaluates a constant expression and converts the result to the column's type.
-    fn evaluate_constant(&self, expression: &Expr, column: &Column) -> Result<Option<Datum>> {
-        if has_column(expression) {
-            return Ok(None);
-        }
-        Ok(self
-            .finite_planner()
-            .compiler(&[])
-            .compile_as(expression, &column.kind)
-            .ok()
-            .and_then(|typed| typed.evaluate(&[]).ok()))
-    }
-
-    /// Returns the complete keys that a condition selects, or `None` if other rows may also match.
-    fn lookup_keys(&self, source: &Source, filter: &Expr) -> Result<Option<Vec<Row>>> {
-        let keys: Vec<_> = source.key().cloned().collect();
-        let Some(found) = self.constraints(&keys, filter)? else { return Ok(None) };
-        let whole =
-            |key: &Constraint| (0..keys.len()).map(|index| key.get(&index).cloned()).collect();
-        let mut rows: Vec<Row> = Vec::new();
-        for key in &found {
-            let row: Option<Row> = whole(key);
-            match row {
-                Some(row) if !rows.contains(&row) => rows.push(row),
-                Some(_) => {}
-                None => return Ok(None),
-            }
-        }
-        Ok(Some(rows))
-    }
-
-    /// Returns the key column values that a condition requires, with one map per disjunct, or
-    /// `None` if any key may match.
-    fn constraints(&self, keys: &[Column], filter: &Expr) -> Result<Option<Vec<Constraint>>> {
-        let index = |expression: &Expr| match expression {
-            Expr::Column(_, name, _) => keys.iter().position(|key| key.name == *name),
-            _ => None,
-        };
-        Ok(match filter {
-            Expr::And(left, right) => {
-                match (self.constraints(keys, left)?, self.constraints(keys, right)?) {
-                    (Some(left_items), Some(right_items))
-                        if left_items.len() * right_items.len() <= LOOKUPS_MAX =>
-                    {
-                        let merge = |left: &Constraint| {
-                            right_items
-                                .iter()
-                                .filter_map(|right| merge_constraints(left, right))
-                                .collect::<Vec<_>>()
-                        };
-                        Some(left_items.iter().flat_map(merge).collect())
-                    }
-                    (left, right) => left.or(right),
-                }
-            }
-            Expr::Or(left, right) => {
-                let sides = (self.constraints(keys, left)?, self.constraints(keys, right)?);
-                match sides {
-                    (Some(left), Some(right)) if left.len() + right.len() <= LOOKUPS_MAX => {
-                        Some([left, right].concat())
-                    }
-                    _ => None,
-                }
-            }
-            Expr::Compare(Comparison::Equal, left, right) => {
-                let (index, value) = match (index(left), index(right)) {
-                    (Some(index), None) => (index, right),
-                    (None, Some(index)) => (index, left),
-                    _ => return Ok(None),
-                };
-                let value = self.evaluate_constant(value, &keys[index])?;
-                value.map(|value| vec![Constraint::from([(index, value)])])
-            }
-            Expr::In(column, items) => {
-                let Some(index) = index(column) else { return Ok(None) };
-                let mut found = Vec::new();
-                for item in items {
-                    check_item(&keys[index], item)?;
-                    match self.evaluate_constant(item, &keys[index])? {
-                        Some(value) => found.push(Constraint::from([(index, value)])),
-                        None => return Ok(None),
-                    }
-                }
-                Some(found).filter(|found| found.len() <= LOOKUPS_MAX)
-            }
-            _ => None,
-        })
     }
 
     /// Rejects conditions that require a table scan.
@@ -404,22 +290,6 @@ impl Engine {
     }
 }
 
-/// Required values for a subset of the key columns, by column index.
-type Constraint = BTreeMap<usize, Datum>;
-
-fn merge_constraints(left: &Constraint, right: &Constraint) -> Option<Constraint> {
-    let is_compatible =
-        |(index, value): (&usize, &Datum)| left.get(index).is_none_or(|own| own == value);
-    right
-        .iter()
-        .all(is_compatible)
-        .then(|| left.iter().chain(right).map(|(index, value)| (*index, value.clone())).collect())
-}
-
-fn has_column(expression: &Expr) -> bool {
-    expression.any(&|part| matches!(part, Expr::Column(..)))
-}
-
 /// Removes the source qualifiers from column references. A pull query has only one source.
 fn unqualified(expression: &Expr) -> Expr {
     let replaced: std::result::Result<_, std::convert::Infallible> =
@@ -433,6 +303,20 @@ fn unqualified(expression: &Expr) -> Expr {
         });
     match replaced {
         Ok(expression) => expression,
+    }
+}
+
+/// Rejects the invalid keys in a condition's `IN` lists.
+fn check_in_lists(source: &Source, filter: &Expr) -> Result<()> {
+    match filter {
+        Expr::And(left, right) | Expr::Or(left, right) => {
+            check_in_lists(source, left).and_then(|()| check_in_lists(source, right))
+        }
+        Expr::In(value, items) if let Expr::Column(_, name, _) = &**value => {
+            let mut keys = source.key().filter(|key| key.name == *name);
+            keys.try_for_each(|key| items.iter().try_for_each(|item| check_item(key, item)))
+        }
+        _ => Ok(()),
     }
 }
 

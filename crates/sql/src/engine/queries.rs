@@ -8,25 +8,23 @@ use ottla_streams_core::dsl::StreamsBuilder;
 
 use super::choices::COMMIT_INTERVAL;
 use super::create::check_replacement;
-use super::dialect::DialectPlan;
 use super::explain::KSQLDB_HEADING;
+use super::language::suggest_view;
 use super::planning::convert_to_sink_types;
 use super::properties::WithClause;
-use super::sink::{check_columns, explain_kind, fit_to_sink};
+use super::sink::check_columns;
 use super::versions::is_stateless;
 use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::{LoweredQuery, QueryMonitor};
-use crate::expression::is_enabled;
 use crate::formats::registered;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
 use crate::plan::{PlannedQuery, QueryChoices, QueryShape, Step, Target};
 use crate::planner::Planner;
-use crate::planner::syntax_refusal;
 use crate::processing_errors::{HANDLER, ReportingHandler};
-use crate::rules::{Rules, STANDARD_SETTING};
+use crate::rules::Language;
 use crate::topology::{Materialization, Sink, aggregate_below};
 use crate::types::column_list;
 
@@ -43,10 +41,9 @@ impl Engine {
     }
 
     /// Returns the planner for a `SELECT` without `EMIT`.
-    pub(super) fn finite_planner(&self) -> Planner<'_> {
-        let is_standard = is_enabled(&self.settings, STANDARD_SETTING);
+    pub(super) fn finite_planner(&self, language: Language) -> Planner<'_> {
         Planner {
-            rules: if is_standard { Rules::Standard } else { Rules::Ksqldb },
+            rules: language.rules(),
             statement_time: Some((self.function_context.now)()),
             keeps_intervals: self.keeps_intervals,
             ..self.planner()
@@ -61,9 +58,6 @@ impl Engine {
         sink: &str,
         time: Option<&str>,
     ) -> Result<PlannedQuery> {
-        if query.has_standard_syntax() {
-            return Err(syntax_refusal(query));
-        }
         let version = self.plan_version(id);
         let choices = self.query_choices(id, QueryChoices::NEW);
         let is_stored = self.is_replay();
@@ -90,29 +84,19 @@ impl Engine {
         }
         let time = WithClause::new(&create.properties, false)?.timestamp().map(|time| time.name);
         let id = self.query_id_for(create);
-        let plan_ksqldb = || {
-            let planned = self.plan_query(&id, &create.query, name, time.as_deref())?;
-            self.ksqldb_sink(create, &planned, &id).map(|sink| (planned, sink))
-        };
-        let plan_standard = || {
-            let plan = self.plan_standard(&id, &create.query, kind)?;
-            self.standard_sink(create, &plan, &id).map(|sink| (plan, sink))
-        };
-        let (plan, sink) = self.plan_in_dialect(&id, &create.query, plan_ksqldb, plan_standard)?;
-        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replay()) {
-            check_replacement(existing, &sink)?;
-        }
-        let query = match plan {
-            DialectPlan::Ksqldb(planned) => {
-                self.check_state(&id, &planned)?;
-                self.register_schemas(&sink)?;
-                self.build_query(id, &create.query, &planned, &sink)?
+        let (query, sink) = if self.has_run_as_standard(&id, &create.query) {
+            self.resume_standard_create(id, create)?
+        } else {
+            let suggest = |error| suggest_view(error, name, &create.query);
+            let planned =
+                self.plan_query(&id, &create.query, name, time.as_deref()).map_err(suggest)?;
+            let sink = self.ksqldb_sink(create, &planned, &id).map_err(suggest)?;
+            if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replay()) {
+                check_replacement(existing, &sink)?;
             }
-            DialectPlan::Standard(plan) => {
-                let prepared = self.prepare_standard(&id, &create.query, plan)?;
-                self.register_schemas(&sink)?;
-                self.build_standard(id, &create.query, prepared, &sink)?
-            }
+            self.check_state(&id, &planned)?;
+            self.register_schemas(&sink)?;
+            (self.build_query(id, &create.query, &planned, &sink)?, sink)
         };
         self.topics
             .entry(sink.format.topic.clone())
@@ -126,7 +110,7 @@ impl Engine {
         // A terminated query leaves no state.
         let is_running = self.running.contains_key(id) && !self.is_replay();
         if is_running && self.running[id].standard.is_some() {
-            return self.check_stateless_replacement(id, has_no_state(planned));
+            return self.check_standard_replacement(id, has_no_state(planned));
         }
         match self.layouts.get(id).filter(|_| is_running) {
             Some(old) => old.shape.check_replacement(&QueryShape::new(planned, &self.functions)),
@@ -243,10 +227,8 @@ impl Engine {
             explanation,
             materialization,
             standard: None,
-            definition: String::new(),
             used_columns: BTreeMap::new(),
             uses_watermark: false,
-            rules: self.context.rules,
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);
@@ -261,7 +243,6 @@ impl Engine {
                 conditions,
                 mispartitioned_topics,
                 join_inputs: planned.rows.join_inputs(),
-                is_stateless: has_no_state(planned),
             },
         );
         self.next_query_number += 1;
@@ -285,6 +266,7 @@ impl Engine {
     ) -> Result<StatementOutcome> {
         let Some(sink) = self.catalog.sources.get(target).cloned() else {
             refuse!(
+                UndefinedTable,
                 "Line: {}, Col: {}: Source `{target}` does not exist.",
                 location.line,
                 location.column
@@ -294,40 +276,33 @@ impl Engine {
             refuse!("INSERT INTO can only be used to insert into a stream. {target} is a table.");
         }
         if sink.is_read_only {
-            refuse!("Cannot insert into read-only stream: {target}");
+            refuse!(InsufficientPrivilege, "Cannot insert into read-only stream: {target}");
         }
         if query.limit.is_some() {
             refuse!("INSERT INTO statements don't support LIMIT clause.");
         }
         let id = self.insert_query_id(properties);
-        let plan_ksqldb = || {
-            let mut planned = self.plan_query(&id, query, target, None)?;
-            check_insertable(planned.rows.kind)?;
-            check_columns(&planned.columns, &sink.columns)?;
-            convert_to_sink_types(&mut planned, &sink)?;
-            Ok((planned, Source::clone(&sink)))
-        };
-        let plan_standard = || {
-            let plan = self.plan_standard(&id, query, sink.kind)?;
-            check_insertable(plan.result().kind).map_err(|error| explain_kind(&plan, error))?;
-            Ok((fit_to_sink(plan, query, &sink)?, Source::clone(&sink)))
-        };
-        let (plan, sink) = self.plan_in_dialect(&id, query, plan_ksqldb, plan_standard)?;
+        if self.has_run_as_standard(&id, query) {
+            let query = self.resume_standard_insert(id, query, &sink)?;
+            return Ok(StatementOutcome::Query(Box::new(query)));
+        }
+        let planned = self.plan_query(&id, query, target, None);
+        let mut planned =
+            planned.map_err(|error| suggest_view(error, &format!("{target}_VIEW"), query))?;
+        if planned.rows.kind == SourceKind::Table {
+            refuse!(
+                "INSERT INTO can only be used to insert into a stream. The query produces a table."
+            );
+        }
+        check_columns(&planned.columns, &sink.columns)?;
+        convert_to_sink_types(&mut planned, &sink)?;
         for (part, format) in [("key", &sink.format.key), ("value", &sink.format.value)] {
             let subject = format!("{}-{part}", sink.format.topic);
             registered::check_writer(format, &subject, &*self.schemas)?;
         }
         self.check_value_fields(&sink)?;
-        let query = match plan {
-            DialectPlan::Ksqldb(planned) => {
-                self.check_state(&id, &planned)?;
-                self.build_query(id, query, &planned, &sink)?
-            }
-            DialectPlan::Standard(plan) => {
-                let prepared = self.prepare_standard(&id, query, plan)?;
-                self.build_standard(id, query, prepared, &sink)?
-            }
-        };
+        self.check_state(&id, &planned)?;
+        let query = self.build_query(id, query, &planned, &sink)?;
         Ok(StatementOutcome::Query(Box::new(query)))
     }
 
@@ -340,13 +315,4 @@ impl Engine {
 
 fn has_no_state(planned: &PlannedQuery) -> bool {
     planned.rows.kind == SourceKind::Stream && is_stateless(&planned.expanded_query)
-}
-
-fn check_insertable(result: SourceKind) -> Result<()> {
-    if result == SourceKind::Table {
-        refuse!(
-            "INSERT INTO can only be used to insert into a stream. The query produces a table."
-        );
-    }
-    Ok(())
 }

@@ -37,6 +37,7 @@ impl Engine {
                 return Ok(StatementOutcome::Done);
             }
             refuse!(
+                UndefinedTable,
                 "{} {name} does not exist.",
                 if kind == SourceKind::Stream { "Stream" } else { "Table" }
             );
@@ -49,7 +50,7 @@ impl Engine {
             );
         }
         if deletes_topic && source.is_read_only {
-            refuse!("Cannot delete topic for read-only source: {name}");
+            refuse!(InsufficientPrivilege, "Cannot delete topic for read-only source: {name}");
         }
         self.remove_source(&source, deletes_topic)
     }
@@ -108,6 +109,7 @@ impl Engine {
         let views = self.catalog.plain_views_reading(name);
         if !views.is_empty() {
             refuse!(
+                DependentObjectsStillExist,
                 "Cannot drop {name}.\nThe following views read from this source: [{}].\nYou need to \
                  drop them before dropping {name}.",
                 views.join(", ")
@@ -124,6 +126,7 @@ impl Engine {
         if !creators.is_empty() {
             let sink: Vec<_> = creators.iter().map(|(_, query)| &query.writes[..]).collect();
             refuse!(
+                DependentObjectsStillExist,
                 "Cannot drop {name}.\nThe following streams and/or tables read from this source: [{}].\nYou need to \
                  drop them before dropping {name}.",
                 sink.join(", ")
@@ -133,6 +136,7 @@ impl Engine {
         let ids: Vec<_> = inserts.into_iter().chain(writes).map(|(id, _)| &id[..]).collect();
         if !ids.is_empty() {
             refuse!(
+                DependentObjectsStillExist,
                 "Cannot drop {name}.\nThe following queries read from or write into this source: [{}].\nYou need to \
                  terminate them before dropping {name}.",
                 ids.join(", ")

@@ -1,4 +1,4 @@
-//! Queries that stream rows to a client: ksqlDB's push queries, and the checks for pull queries.
+//! Queries that stream rows to a client: ksqlDB's push queries, and the settings that forbid scans.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use ottla_streams_core::dsl::StreamsBuilder;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::Engine;
+use super::language::suggest_subscription;
 use crate::catalog::Source;
 use crate::environment::ResetPolicies;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Relation, Step, TABLE_FIRST};
-use crate::planner::syntax_refusal;
 use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{NodeNumbers, RowReceiver, TopologyBuilder};
 use crate::types::Column;
@@ -67,7 +67,7 @@ impl Engine {
         }
     }
 
-    /// Returns the ID for a standard push query or a one-time query. `number` must be unique.
+    /// Returns the ID for a subscription or a one-time query. `number` must be unique.
     pub fn standard_query_id(&self, query: &Query, number: u64) -> String {
         self.id_with_prefix(if query.emit.is_some() { "transient" } else { "query" }, query, number)
     }
@@ -82,7 +82,8 @@ impl Engine {
     /// Builds a push query. The query reports processing errors without a query ID.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
         assert!(query.emit.is_some(), "only a push query runs as a topology");
-        let planned = self.planner().plan_for_client(query)?;
+        let planned = self.planner().plan_for_client(query);
+        let planned = planned.map_err(|error| suggest_subscription(error, query))?;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let mut config = self.client_config();
         let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
@@ -145,28 +146,6 @@ impl Engine {
             && !resets.is_earliest(source.kind)
     }
 
-    /// Rejects clauses that pull queries do not support.
-    pub(super) fn check_pull_clauses(&self, query: &Query) -> Result<()> {
-        check_ksqldb_syntax(query)?;
-        if let Some(clause) = unsupported_pull_clause(query) {
-            refuse!("Pull queries don't support {clause} {PULL_HINT}");
-        }
-        if matches!(query.limit, Some(..0)) {
-            refuse!(
-                "Pull queries don't support negative integers in the LIMIT clause. {PULL_HINT}"
-            );
-        }
-        if query.limit.is_some()
-            && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled")
-        {
-            refuse!(
-                "LIMIT clause in pull queries is currently disabled. You can enable them by setting \
-                 ksql.query.pull.limit.clause.enabled=true. {PULL_HINT}"
-            );
-        }
-        self.check_pull_enabled()
-    }
-
     /// Rejects a one-time query that the settings for pull queries forbid. Such a query scans all of
     /// its sources, whatever its conditions are.
     pub(super) fn check_scans_enabled(&self, query: &Query) -> Result<()> {
@@ -185,7 +164,7 @@ impl Engine {
         Ok(())
     }
 
-    fn check_pull_enabled(&self) -> Result<()> {
+    pub(super) fn check_pull_enabled(&self) -> Result<()> {
         if !is_enabled(&self.settings, "ksql.pull.queries.enable") {
             refuse!(
                 "Pull queries are disabled. {PULL_HINT}\nPlease set ksql.pull.queries.enable=true to enable this feature."
@@ -202,12 +181,6 @@ impl Engine {
             );
         }
         Ok(())
-    }
-
-    /// Returns true if a pull query reads a table, whose rows are in a state store.
-    pub fn reads_table(&self, query: &Query) -> bool {
-        let source = self.catalog.sources.get(&query.from.name);
-        source.is_some_and(|source| source.kind == SourceKind::Table)
     }
 
     /// Returns the sources that a query reads, in the order of its `FROM` clause.
@@ -230,22 +203,6 @@ impl Engine {
             environment: self.environment(id)?,
             numbers: RefCell::new(NodeNumbers::new(numbers.unwrap_or_default())),
         })
-    }
-}
-
-fn check_ksqldb_syntax(query: &Query) -> Result<()> {
-    if query.has_standard_syntax() { Err(syntax_refusal(query)) } else { Ok(()) }
-}
-
-/// Names the first clause that only push queries and one-time queries can have.
-pub(super) fn unsupported_pull_clause(query: &Query) -> Option<&'static str> {
-    match query {
-        _ if !query.joins.is_empty() => Some("JOIN clauses."),
-        Query { window: Some(_), .. } => Some("WINDOW clauses."),
-        Query { group_by: Some(_), .. } => Some("GROUP BY clauses."),
-        Query { partition_by: Some(_), .. } => Some("PARTITION BY clauses."),
-        Query { having: Some(_), .. } => Some("HAVING clauses."),
-        _ => None,
     }
 }
 

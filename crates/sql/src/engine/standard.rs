@@ -1,4 +1,5 @@
-//! Builds persistent standard queries, and keeps them from reading state that another plan wrote.
+//! Builds the persistent queries of the batch executor, and keeps them from reading state that
+//! another plan wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,18 +14,15 @@ use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
 use crate::executor::{PhysicalPlan, with_expiry};
-use crate::expression::is_enabled;
-use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
-use crate::planner::Planner;
-use crate::standard::plan::{Operation, QueryForm, Scan};
-use crate::standard::{self, Plan};
+use crate::standard::Plan;
+use crate::standard::plan::{Operation, Scan};
 use crate::topology::Materialization;
 use crate::types::column_list;
 
 /// Precedes the plan's hash in the application ID of a query whose plan is not stored. The names of
 /// its internal topics then show which plan wrote them.
-const HASH_MARKER: &str = "_plan_";
+pub(super) const HASH_MARKER: &str = "_plan_";
 
 /// A standard query that has passed all checks.
 pub(super) struct StandardQuery {
@@ -32,15 +30,15 @@ pub(super) struct StandardQuery {
     physical: PhysicalPlan,
     layout: StandardLayout,
     application_id: String,
-    definition: String,
+}
+
+impl StandardQuery {
+    pub(super) fn has_state(&self) -> bool {
+        self.layout.state_hash.is_some()
+    }
 }
 
 impl Engine {
-    pub(super) fn plan_standard(&self, id: &str, query: &Query, sink: SourceKind) -> Result<Plan> {
-        let planner = Planner { rules: self.query_rules(id), ..self.planner() };
-        standard::plan_persistent(query, &planner, sink)
-    }
-
     /// Lays out a new query, and checks that it can use any state that exists under its ID.
     pub(super) fn prepare_standard(
         &self,
@@ -49,26 +47,13 @@ impl Engine {
         plan: Plan,
     ) -> Result<StandardQuery> {
         self.check_standard_settings()?;
-        if !self.is_replay() && plan.form == QueryForm::Ksqldb {
-            self.input_topics(&plan)?;
-            standard::check_windows_per_row(query)?;
-        }
-        let replaced = self.running.get(id);
-        let inherited =
-            replaced.and_then(|replaced| replaced.standard.as_ref()).map(|layout| layout.tasks);
-        let tasks = inherited
-            .or_else(|| {
-                self.earlier_topics(id, HASH_MARKER).map(|(_, partitions)| partitions).next()
-            })
+        let tasks = self
+            .earlier_topics(id, HASH_MARKER)
+            .map(|(_, partitions)| partitions)
+            .next()
             .or_else(|| plan.sources().map(|source| self.partition_count(source)).max());
-        let mut new = self.lay_out(id, query, plan, tasks.unwrap_or(1))?;
-        if let Some(replaced) = replaced {
-            if replaced.standard.as_ref() != Some(&new.layout)
-                || replaced.definition != new.definition
-            {
-                self.check_stateless_replacement(id, !new.physical.is_stateful())?;
-            }
-        } else if self.is_headless
+        let mut new = self.lay_out(id, plan, tasks.unwrap_or(1))?;
+        if self.is_headless
             // Even without state, a view's rows depend on its whole history.
             && let Some(state_hash) =
                 new.layout.state_hash.as_deref().or(id.starts_with(QUERY_PREFIX).then_some(""))
@@ -96,11 +81,10 @@ impl Engine {
     pub(super) fn restore_standard(
         &self,
         id: &str,
-        query: &Query,
         plan: Plan,
         stored: &StandardLayout,
     ) -> Result<StandardQuery> {
-        let restored = self.lay_out(id, query, plan, stored.tasks)?;
+        let restored = self.lay_out(id, plan, stored.tasks)?;
         if restored.layout != *stored {
             refuse!(
                 "This release plans query {id} differently from the release that created it, and cannot use its \
@@ -110,50 +94,20 @@ impl Engine {
         Ok(restored)
     }
 
-    fn lay_out(&self, id: &str, query: &Query, plan: Plan, tasks: i32) -> Result<StandardQuery> {
+    fn lay_out(&self, id: &str, plan: Plan, tasks: i32) -> Result<StandardQuery> {
         let physical = PhysicalPlan::new(&plan, tasks, &self.settings)?;
         let state_hash = physical.is_stateful().then(|| hash(&physical.state_layout()));
         let layout = StandardLayout { tasks, state_hash };
-        let columns: Vec<_> = plan.nodes.iter().map(|node| &node.columns).collect();
-        let nests_nulls = is_enabled(&self.settings, "ksql.nested.error.set.null");
-        let definition = format!("{query} {columns:?} {} {nests_nulls}", self.zone);
-        Ok(StandardQuery {
-            plan,
-            physical,
-            layout,
-            application_id: self.application_id(id),
-            definition,
-        })
-    }
-
-    /// Rejects a changed replacement of the running query `id`, unless neither query has state. The
-    /// stored rows of a standard query depend on all of its expressions.
-    pub(super) fn check_stateless_replacement(&self, id: &str, is_stateless: bool) -> Result<()> {
-        let was_stateless =
-            match self.running.get(id).and_then(|replaced| replaced.standard.as_ref()) {
-                Some(layout) => layout.state_hash.is_none(),
-                None => self.layouts.get(id).is_some_and(|layout| layout.is_stateless),
-            };
-        if was_stateless && is_stateless {
-            return Ok(());
-        }
-        refuse!(
-            "Query is not upgradeable. A replacement that involves a standard query must leave the query unchanged, \
-             unless neither query has state. To rebuild the result, create it under another name, or drop it with \
-             DELETE TOPIC and create it again, with 'auto.offset.reset' set to 'earliest'. To keep the rows in its \
-             topic and continue with empty state, run TERMINATE {}; and repeat this statement.",
-            quoted(id)
-        )
-    }
-
-    /// Returns true if a query whose plan is not stored has left the state of a standard query.
-    pub(super) fn has_run_as_standard(&self, id: &str) -> bool {
-        self.earlier_topics(id, HASH_MARKER).next().is_some()
+        Ok(StandardQuery { plan, physical, layout, application_id: self.application_id(id) })
     }
 
     /// For a query whose plan is not stored, returns the names and partition counts of the topics
     /// that start with its application ID and `separator`.
-    fn earlier_topics(&self, id: &str, separator: &str) -> impl Iterator<Item = (&str, i32)> {
+    pub(super) fn earlier_topics(
+        &self,
+        id: &str,
+        separator: &str,
+    ) -> impl Iterator<Item = (&str, i32)> {
         let prefix = format!("{}{separator}", self.application_id(id));
         let topics = self
             .topics
@@ -170,7 +124,7 @@ impl Engine {
         prepared: StandardQuery,
         sink: &Source,
     ) -> Result<PersistentQuery> {
-        let StandardQuery { plan, physical, layout, application_id, definition } = prepared;
+        let StandardQuery { plan, physical, layout, application_id } = prepared;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let (_, mut config) = self.new_application(&id)?;
         config.set("application.id", &application_id[..]);
@@ -210,8 +164,6 @@ impl Engine {
             used_columns: used_view_columns(&plan),
             uses_watermark: physical.uses_watermark(),
             standard: Some(layout),
-            definition,
-            rules: self.query_rules(&id),
         };
         self.running.insert(id.clone(), running);
         self.layouts.remove(&id);

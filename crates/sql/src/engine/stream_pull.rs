@@ -1,7 +1,5 @@
 //! Translates ksqlDB's plan for a pull query on a stream to a one-time plan, so that one reader and
 //! one executor answer every finite query over a topic.
-//!
-//! Only a lookup in a table's state has another path, which is `select::pull` in the SQL server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,13 +8,12 @@ use crate::datum::Datum;
 use crate::expression::TypedExpr;
 use crate::parser::syntax::{Query, SourceKind};
 use crate::plan::{PlannedQuery, Relation, Step};
-use crate::rules::Rules;
 use crate::standard::plan::{
     Node, Operation, Plan, QueryForm, QueryMode, Scalar, Scan, SkippedTimes,
 };
 use crate::types::Columns;
 
-pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery, rules: Rules) -> Plan {
+pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
     let mut nodes = Vec::new();
     let used = planned.values.iter().flat_map(|value| value.used_columns.iter().copied());
     add_relation(&mut nodes, query, &planned.rows, used.collect());
@@ -26,10 +23,7 @@ pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery, rules: Rules)
     Plan {
         mode: QueryMode::OneTime,
         form: QueryForm::Relational,
-        skipped_times: match rules {
-            Rules::Standard => SkippedTimes::None,
-            _ => SkippedTimes::InvalidAndFuture,
-        },
+        skipped_times: SkippedTimes::InvalidAndFuture,
         nodes,
         selected: columns.len(),
         order: Vec::new(),

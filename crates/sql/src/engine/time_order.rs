@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use super::{Engine, RunningQuery};
 use crate::catalog::Source;
-use crate::executor::WATERMARK_DELAY;
 use crate::parser::syntax::SourceKind;
 
 impl Engine {
@@ -23,7 +22,7 @@ impl Engine {
                     warnings.insert(format!(
                         "Query {reader_id} may drop rows of {} as late, because a query can write \
                          that stream far out of time order, especially while it reads a backlog. \
-                         Combine the queries in one statement with WITH, or set {WATERMARK_DELAY} \
+                         Combine the queries in one view, or increase the watermark's delay \
                          to cover the disorder. DESCRIBE {} EXTENDED shows the number of late rows.",
                         stream.name, reader.writes
                     ));

@@ -1,6 +1,6 @@
 //! `INSERT INTO … VALUES`.
 
-use super::{Engine, InsertedRecord, TopicFilter};
+use super::{Engine, InsertedRecord, TopicFilter, requested_language};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
@@ -27,7 +27,7 @@ impl Engine {
             ),
             None => String::new(),
         };
-        refuse!("Cannot insert values into an unknown stream/table: `{name}`{hint}")
+        refuse!(UndefinedTable, "Cannot insert values into an unknown stream/table: `{name}`{hint}")
     }
 
     /// Returns the record for `INSERT … VALUES`, using a session's settings. Has no side effects.
@@ -44,10 +44,14 @@ impl Engine {
         let source = self.insert_target(name)?;
         let topic = &source.format.topic;
         if TopicFilter::read_only(&self.settings)?.contains(topic) {
-            refuse!("Cannot insert values into read-only topic: {topic}");
+            refuse!(InsufficientPrivilege, "Cannot insert values into read-only topic: {topic}");
         }
         if source.is_read_only {
-            refuse!("Cannot insert values into read-only {}: {name}", source.kind.name());
+            refuse!(
+                InsufficientPrivilege,
+                "Cannot insert values into read-only {}: {name}",
+                source.kind.name()
+            );
         }
         if source.format.window.is_some() {
             refuse!("Cannot insert values into windowed {}!", source.kind.name());
@@ -81,7 +85,7 @@ impl Engine {
                 None if ["ROWPARTITION", "ROWOFFSET"].contains(&&column[..]) => {
                     refuse!("Inserting into column `{column}` is not allowed.")
                 }
-                None => refuse!("Column name {column} does not exist."),
+                None => refuse!(UndefinedColumn, "Column name {column} does not exist."),
             };
             if let Some(source) = first_qualifier(value) {
                 refuse!(
@@ -89,8 +93,9 @@ impl Engine {
                 );
             }
             let mut compiler = Compiler::new(&[], &self.functions, settings);
+            compiler.rules = requested_language(settings).rules();
             let value = compiler.evaluate_for_insert(value, column, &kind).map_err(|error| {
-                Error::new(format!("Failed to insert values into '{name}'. {}", error.message))
+                error.context(&format!("Failed to insert values into '{name}'. "))
             })?;
             match (column == "ROWTIME", value.as_i64()) {
                 (true, Some(time)) => timestamp = time,
@@ -115,6 +120,7 @@ impl Engine {
         let (value_columns, value) = part(ColumnRole::Value);
         if source.kind == SourceKind::Table && key.iter().any(Datum::is_null) {
             refuse!(
+                NotNullViolation,
                 "Failed to insert values into '{name}'. Value for primary key column(s) is required for tables"
             );
         }

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Engine, PlanVersion, QueryChoices, RunningQuery, StatementOutcome};
+use super::{Engine, PlanVersion, QueryChoices, StatementOutcome};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
-use crate::rules::Rules;
 use crate::schemas::DryRunSchemas;
 
 impl Engine {
@@ -20,18 +19,6 @@ impl Engine {
         }
     }
 
-    /// Returns the rules for the expressions of the query with this ID. A replacement that inherits
-    /// the state of a standard query keeps them, because the stored rows depend on them.
-    pub(super) fn query_rules(&self, id: &str) -> Rules {
-        let has_state = |query: &&RunningQuery| {
-            query.standard.as_ref().is_some_and(|layout| layout.state_hash.is_some())
-        };
-        match self.running.get(id).filter(has_state) {
-            Some(replaced) if !self.is_replay() => replaced.rules,
-            _ => self.context.rules,
-        }
-    }
-
     /// Selects the version for a statement that an earlier release has run from a queries file.
     ///
     /// When the versions lay out a query's state differently, they also name its internal topics
@@ -40,6 +27,7 @@ impl Engine {
     /// upgrade does not change its columns and formats.
     pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
         self.set_headless(Some(QueryChoices::default()));
+        self.context.is_from_earlier_release = true;
         if parsed.statement.query().is_none_or(is_stateless) {
             let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
             self.context.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };

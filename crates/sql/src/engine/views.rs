@@ -4,7 +4,6 @@
 //! with standard SQL's expressions and exactly-once processing. `standard::views` rejects a view
 //! that cannot be maintained. `catalog::views` expands a plain view into a `WITH` query.
 
-mod lookup;
 pub(super) mod notices;
 mod replacement;
 mod sink;
@@ -14,11 +13,10 @@ use std::sync::Arc;
 use super::{Engine, PersistentQuery, StandardLayout, StatementOutcome, TopicSize};
 use crate::catalog::{Catalog, PlainView, Source};
 use crate::error::{Error, Result, refuse};
-use crate::expression::is_enabled;
 use crate::parser::syntax::{CreateView, Emit, NamedQuery, Query};
 use crate::planner::Planner;
-use crate::rules::{Rules, STANDARD_SETTING};
-use crate::standard::{self, Plan, QueryMode};
+use crate::rules::{Language, Rules};
+use crate::standard::{self, Plan};
 use crate::types::{Column, SqlType};
 
 /// Starts the ID of a materialized view's query.
@@ -39,11 +37,6 @@ impl Engine {
         create: &CreateView,
         text: &str,
     ) -> Result<StatementOutcome> {
-        if !is_enabled(&self.settings, STANDARD_SETTING) {
-            refuse!(
-                "Views are not part of ksqlDB's dialect. To use them, set '{STANDARD_SETTING}' to 'true'."
-            );
-        }
         if self.keeps_existing(create)? {
             return Ok(StatementOutcome::Done);
         }
@@ -79,6 +72,7 @@ impl Engine {
         }
         if !create.or_replace || existing != requested {
             refuse!(
+                DuplicateTable,
                 "Cannot add {requested} '{name}': A {existing} with the same name already exists"
             );
         }
@@ -132,8 +126,9 @@ impl Engine {
     /// Returns the current columns of a plain view.
     pub fn plain_view_columns(&self, view: &NamedQuery) -> Result<Vec<Column>> {
         let resolved = self.resolve(&view.query, &self.inferred_for(&view.query));
-        let planner = Planner { catalog: &resolved.catalog, ..self.finite_planner() };
-        let plan = match standard::plan_query(&resolved.query, &planner, QueryMode::OneTime) {
+        let planner =
+            Planner { catalog: &resolved.catalog, ..self.finite_planner(Language::Postgresql) };
+        let plan = match standard::plan_one_time(&resolved.query, &planner) {
             Ok(plan) => plan,
             // Only a materialized view can use `FOR SYSTEM_TIME`.
             Err(error) => self.plan_resolved(&resolved, &[]).or_else(|_| {
@@ -195,7 +190,7 @@ impl Engine {
         self.remove_replaced_query(&sink.name);
         let resolved = self.resolve(&create.query, &view.inferred);
         let plan = self.plan_resolved(&resolved, &create.columns)?;
-        let restored = self.restore_standard(&id, &resolved.query, plan, layout)?;
+        let restored = self.restore_standard(&id, plan, layout)?;
         let query = self.build_standard(id, &resolved.query, restored, sink)?;
         self.register_view(&query.id, &resolved, sink);
         Ok(query)
@@ -250,7 +245,7 @@ impl Engine {
             if if_exists {
                 return Ok(StatementOutcome::Done);
             }
-            refuse!("View {name} does not exist.");
+            refuse!(UndefinedTable, "View {name} does not exist.");
         };
         let Some(view) = &source.view else {
             let kind = super::uppercase_name(source.kind);

@@ -16,28 +16,23 @@ use super::topic_input::{TopicInput, report_row};
 use super::{MEMORY_LIMIT, number_setting};
 use crate::batch::Batch;
 use crate::budget::{MemoryBudget, Reservation};
-use crate::catalog::WINDOW_COLUMNS;
-use crate::dropped_rows::{DropReason, DroppedRows};
+use crate::dropped_rows::DroppedRows;
 use crate::environment::QueryEnvironment;
 use crate::expression::{Settings, Supervisor, reserve_values};
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
-use crate::standard::plan::{Plan, QueryForm};
+use crate::standard::plan::Plan;
 
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
 const WAITING_DIVISOR: usize = 32;
 /// The size at which records form a batch. Decoded arrays can be twenty times as large.
 const DECODED_TOGETHER_BYTES: usize = 512 << 10;
-/// The default of `message.timestamp.after.max.ms`, beyond which a persistent query skips a record.
-const FUTURE_MS: i64 = 3_600_000;
-const FUTURE_HINT: &str = "The watermark is more than an hour in the future. Check the input for a \
-    record with a wrong timestamp, and start the query after that record.";
 
 /// Receives the rows of the result.
 type Output<'a> = &'a mut dyn FnMut(Batch) -> Result<()>;
 
-/// A running push or one-time query.
+/// A running subscription or one-time query.
 pub struct LocalQuery {
     plan: Arc<PhysicalPlan>,
     inputs: BTreeMap<String, TopicInput>,
@@ -59,9 +54,6 @@ struct Storage {
     operator_memory: Vec<Reservation>,
     /// The memory of `state` and `waiting`.
     own_memory: Reservation,
-    /// The result's key column, if the result is a ksqlDB statement's table with exactly one.
-    only_key: Option<usize>,
-    has_future_watermark: bool,
     supervisor: Arc<Supervisor>,
     reporting: Option<(String, ErrorReporter)>,
 }
@@ -99,8 +91,6 @@ impl LocalQuery {
             memory_limit: budget.limit(),
             operator_memory: plan.steps.iter().map(|_| budget.reserve()).collect(),
             own_memory: budget.reserve(),
-            only_key: only_key(logical),
-            has_future_watermark: false,
             supervisor: Supervisor::new(&MemoryBudget::unlimited(), || false),
             reporting: environment.reporting.clone(),
         };
@@ -156,7 +146,6 @@ impl LocalQuery {
         output: Output<'_>,
     ) -> Result<()> {
         let Some(first) = records.first() else { return Ok(()) };
-        self.storage.has_future_watermark = self.dataflow.watermark() > now + FUTURE_MS;
         let input = self.inputs.get_mut(&*first.topic).expect("the query reads the topic");
         reserve_values(records.iter().map(record_bytes).sum())
             .map_err(|error| Error::new(ErrorKind::Streams, error))?;
@@ -250,14 +239,6 @@ fn take_batch<'r>(records: &mut &'r [InputRecord]) -> &'r [InputRecord] {
     records.split_off(..count).expect("the count is in range")
 }
 
-fn only_key(plan: &Plan) -> Option<usize> {
-    let result = plan.result();
-    let key = result.key.as_ref()?;
-    let bounds = plan.window.map_or(0, |_| WINDOW_COLUMNS.len());
-    let has_upserts = plan.form == QueryForm::Ksqldb && result.kind == SourceKind::Table;
-    (has_upserts && key.len() == 1 + bounds).then(|| key[0])
-}
-
 /// Returns the budget of one query, which is part of `shared`.
 pub(crate) fn query_budget(
     settings: &Settings,
@@ -266,7 +247,7 @@ pub(crate) fn query_budget(
     let limit = number_setting(settings, MEMORY_LIMIT, DEFAULT_MEMORY_LIMIT)?;
     let message = format!(
         "The query needs more than {limit} bytes of memory ({MEMORY_LIMIT}). Select fewer rows, \
-         raise the limit, or use CREATE TABLE ... AS SELECT, which keeps its state on disk."
+         raise the limit, or use CREATE MATERIALIZED VIEW, which keeps its state on disk."
     );
     Ok(MemoryBudget::new(limit, message, Some(Arc::clone(shared))))
 }
@@ -300,15 +281,7 @@ impl Host for LocalHost<'_, '_> {
     }
 
     fn output(&mut self, batch: Batch) -> Result<()> {
-        let Some(key) = self.storage.only_key else { return (self.output)(batch) };
-        // A push query has the same rows as a persistent query, which cannot write a null key.
-        let (skipped, kept): (Vec<_>, Vec<_>) =
-            (0..batch.len()).partition(|row| batch.columns[key].is_null(*row));
-        for _ in skipped.iter().filter(|row| batch.weights[**row] > 0) {
-            let dropped = DroppedRows::one(DropReason::NullKey);
-            self.report_dropped(dropped, "a table row was skipped because its key is null");
-        }
-        (self.output)(if skipped.is_empty() { batch } else { batch.take(&kept) })
+        (self.output)(batch)
     }
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
@@ -316,9 +289,6 @@ impl Host for LocalHost<'_, '_> {
     }
 
     fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {
-        let has_hint = self.storage.has_future_watermark && dropped.reason == DropReason::Late;
-        let with_hint = has_hint.then(|| format!("{message}. {FUTURE_HINT}"));
-        let message = with_hint.as_deref().unwrap_or(message);
         report_row(self.storage.reporting.as_ref(), self.records, None, message, Some(dropped));
     }
 

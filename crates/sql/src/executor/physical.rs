@@ -10,7 +10,6 @@ use super::operator::OperatorFactory;
 use super::placement::place;
 use crate::error::Result;
 use crate::expression::Settings;
-use crate::parser::syntax::SourceKind;
 use crate::standard::plan::{Plan, QueryForm, Scan, SkippedTimes};
 use crate::types::Columns;
 
@@ -138,17 +137,6 @@ impl PhysicalPlan {
     /// Returns true if any operator depends on the watermark.
     pub fn uses_watermark(&self) -> bool {
         self.steps.iter().any(|step| step.uses_watermark)
-    }
-
-    /// Returns true if the watermark can advance without a partition that is idle.
-    pub fn skips_idle_partitions(&self) -> bool {
-        let may_be_idle = |step: &Step| match &step.action {
-            Action::Scan(scan) if scan.source.kind == SourceKind::Stream => {
-                scan.source.watermark_delay_ms.map_or(self.idle_ms, |_| self.declared_idle_ms) >= 0
-            }
-            _ => false,
-        };
-        self.uses_watermark() && self.steps.iter().any(may_be_idle)
     }
 
     /// Returns the highest number of shuffles that a row passes.

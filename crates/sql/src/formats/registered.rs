@@ -116,7 +116,7 @@ pub fn ensure_registered(
     let is_key = layout.subject.ends_with("-key");
     if let Some(id) = format.property(SCHEMA_ID) {
         let Some(schema) = writer_schema(format, layout.subject, schemas)? else {
-            refuse!("Schema with id {id} does not exist in the Schema Registry.")
+            refuse!(UndefinedObject, "Schema with id {id} does not exist in the Schema Registry.")
         };
         if !is_result {
             return Ok(());

@@ -70,7 +70,7 @@ impl Planner<'_> {
     ) -> Result<()> {
         for (index, group) in groups.iter().enumerate() {
             if groups[..index].contains(group) {
-                refuse!("Duplicate GROUP BY expression: {group}");
+                refuse!(GroupingError, "Duplicate GROUP BY expression: {group}");
             }
             let mut aggregate = None;
             group.visit(&mut |part| {
@@ -82,6 +82,7 @@ impl Planner<'_> {
             });
             if let Some(name) = aggregate {
                 refuse!(
+                    GroupingError,
                     "GROUP BY does not support aggregate functions: {name} is an aggregate function."
                 );
             }
@@ -95,6 +96,7 @@ impl Planner<'_> {
         let all = items.iter().map(|item| &item.expression).chain(&having);
         if !all.into_iter().any(|expression| self.is_aggregate(expression)) {
             refuse!(
+                GroupingError,
                 "GROUP BY requires aggregate functions in either the SELECT or HAVING clause.\nTo do a count: SELECT \
                  COUNT(*) FROM ..."
             );
@@ -148,6 +150,7 @@ impl Planner<'_> {
         }
         if !others.is_empty() {
             refuse!(
+                GroupingError,
                 "Non-aggregate SELECT expression(s) not part of GROUP BY: {}\nEither add the column(s) to the GROUP BY or \
                  remove them from the SELECT.",
                 others.join(", ")
@@ -157,7 +160,10 @@ impl Planner<'_> {
             query.having.as_ref().map(|having| names.qualify(having, "HAVING")).transpose()?;
         let having = having.as_ref().map(&mut rewrite).transpose()?;
         if let Some(column) = having.as_ref().and_then(|having| first_column(names, having)) {
-            refuse!("Non-aggregate HAVING expression not part of GROUP BY: {column}");
+            refuse!(
+                GroupingError,
+                "Non-aggregate HAVING expression not part of GROUP BY: {column}"
+            );
         }
         let (relation, keys, has_nested_state) =
             self.aggregate_relation(names, relation, keys, query, &groups, &calls)?;

@@ -219,6 +219,7 @@ impl Planner<'_> {
         }
         if relation.window.is_some() {
             refuse!(
+                FeatureNotSupported,
                 "Implicit repartitioning of windowed sources is not supported. See \
                  https://github.com/confluentinc/ksql/issues/4385."
             );
@@ -238,6 +239,7 @@ impl Planner<'_> {
         let Expr::Compare(Comparison::Equal, first, second) = &on else {
             if matches!(on, Expr::Or(..)) {
                 refuse!(
+                    FeatureNotSupported,
                     "Invalid join condition: OR between join conditions is not supported. Write one join for \
                      each alternative. Got {on}."
                 );
@@ -312,7 +314,11 @@ impl Planner<'_> {
             );
         }
         if !matches!(join.kind, JoinType::Inner | JoinType::Left) {
-            refuse!("{} on a foreign key is not supported", join.kind.keywords());
+            refuse!(
+                FeatureNotSupported,
+                "{} on a foreign key is not supported",
+                join.kind.keywords()
+            );
         }
         if right.window.is_some() {
             refuse!("Foreign-key table-table joins are not supported on windowed tables.");
@@ -338,6 +344,7 @@ fn check_window_sizes(left: &Relation, right: &Relation) -> Result<()> {
     let stays = |side: &Relation| side.source().is_some() && side.partitioning.is_known();
     if left.window != right.window && stays(left) && stays(right) {
         refuse!(
+            FeatureNotSupported,
             "Implicit repartitioning of windowed sources is not supported. See \
              https://github.com/confluentinc/ksql/issues/4385."
         );

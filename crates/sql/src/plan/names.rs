@@ -6,7 +6,7 @@ use ottla_java::similar::nearest;
 
 use super::{Columns, PlanVersion, QueryChoices};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::parser::Names;
 use crate::parser::syntax::{Expr, Location};
 
@@ -56,13 +56,12 @@ impl NameResolver {
         let names =
             self.sources.iter().flat_map(|aliased| &aliased.columns).map(|(name, _)| &name[..]);
         let column = display_text.rsplit('.').next().unwrap_or(display_text);
-        let hint = nearest(column, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
         Error::new(format!(
-            "Line: {}, Col: {}: {clause} column '{display_text}' cannot be resolved.{}",
-            location.line,
-            location.column,
-            hint.unwrap_or_default()
+            "Line: {}, Col: {}: {clause} column '{display_text}' cannot be resolved.",
+            location.line, location.column
         ))
+        .with_state(SqlState::UndefinedColumn)
+        .with_suggestion(nearest(column, names))
     }
 
     fn resolve_column(
@@ -103,12 +102,13 @@ impl NameResolver {
             _ => {
                 let names: Vec<_> =
                     found.iter().map(|aliased| format!("{}.{name}", aliased.alias)).collect();
-                Err(Error::new(format!(
+                refuse!(
+                    AmbiguousColumn,
                     "Exception while preparing statement: Line: {}, Col: {}: Column '{name}' is ambiguous. Could be {}.",
                     location.line,
                     location.column,
                     names.join(" or ")
-                )))
+                )
             }
         }
     }

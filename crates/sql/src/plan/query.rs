@@ -8,11 +8,10 @@ use super::result::{Keys, check_names};
 use super::{PlanVersion, PlannedQuery, Planner, QueryChoices, Relation, Step, TableFunctionCall};
 use crate::catalog::is_reserved;
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
 use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
-use crate::planner::syntax_refusal;
 use crate::types::{Column, ColumnRole, SqlType};
 
 /// The stream or table that a persistent query writes to.
@@ -84,7 +83,7 @@ impl Planner<'_> {
     fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
         let source = self.find_source(&from.name)?;
         if source.view.is_some() {
-            refuse!("{} is a materialized view, which only a standard query can read.", from.name);
+            refuse!("{} is a materialized view, which a ksqlDB statement cannot read.", from.name);
         }
         let columns = source.row_columns();
         Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
@@ -178,8 +177,12 @@ impl Planner<'_> {
     }
 
     fn plan_steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<PlannedQuery> {
-        if query.has_standard_syntax() {
-            return Err(syntax_refusal(query));
+        if let Some((construct, location)) = query.standard_syntax() {
+            return Err(Error::parse(format!(
+                "line {}:{}: {construct} is not supported in a ksqlDB statement.",
+                location.line, location.column
+            ))
+            .with_state(SqlState::FeatureNotSupported));
         }
         let sink = target.map(|target| target.name);
         let time = target.and_then(|target| target.timestamp_column);
@@ -245,6 +248,7 @@ impl Planner<'_> {
         })?;
         if let Some(time) = time.filter(|time| !items.iter().any(|item| item.name == *time)) {
             refuse!(
+                UndefinedColumn,
                 "The TIMESTAMP column set in the WITH clause does not exist in the schema: '{time}'"
             );
         }
@@ -351,6 +355,7 @@ impl Planner<'_> {
         };
         if !aggregates.is_empty() && !others.is_empty() {
             refuse!(
+                GroupingError,
                 "Non-aggregate SELECT expression(s) not part of GROUP BY: {}\nEither add the column(s) to the GROUP BY or \
                  remove them from the SELECT.",
                 display_text(&others)
@@ -358,15 +363,16 @@ impl Planner<'_> {
         }
         if !aggregates.is_empty() {
             refuse!(
+                GroupingError,
                 "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
                 display_text(&aggregates)
             );
         }
         if query.window.is_some() {
-            refuse!("WINDOW clause requires a GROUP BY clause.");
+            refuse!(GroupingError, "WINDOW clause requires a GROUP BY clause.");
         }
         if query.having.is_some() {
-            refuse!("HAVING clause requires a GROUP BY clause.");
+            refuse!(GroupingError, "HAVING clause requires a GROUP BY clause.");
         }
         Ok(())
     }
@@ -395,7 +401,7 @@ impl Planner<'_> {
             } else {
                 "Invalid Predicate: ".to_owned()
             };
-            Error::new(readable(error.message)).context(&text)
+            Error { message: readable(error.message), ..error }.context(&text)
         })?;
         if typed.kind != Some(SqlType::Boolean) {
             let kind = typed.kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
@@ -430,7 +436,7 @@ impl Planner<'_> {
             return Ok((relation, replaced));
         }
         if relation.kind == SourceKind::Table {
-            refuse!("Table source is not supported with table functions");
+            refuse!(FeatureNotSupported, "Table source is not supported with table functions");
         }
         let mut columns = relation.columns.clone();
         let mut compiled = Vec::new();
@@ -466,10 +472,14 @@ impl Planner<'_> {
         items: Vec<ResultColumn>,
     ) -> Result<(Relation, Keys, Vec<ResultColumn>)> {
         if relation.kind == SourceKind::Table {
-            refuse!("PARTITION BY is not supported for tables. Please use GROUP BY.");
+            refuse!(
+                FeatureNotSupported,
+                "PARTITION BY is not supported for tables. Please use GROUP BY."
+            );
         }
         if relation.window.is_some() {
             refuse!(
+                FeatureNotSupported,
                 "Implicit repartitioning of windowed sources is not supported. See \
                  https://github.com/confluentinc/ksql/issues/4385."
             );

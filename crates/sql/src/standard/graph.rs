@@ -286,9 +286,9 @@ impl<'p> Graph<'p> {
         self.is_continuous() && self.form != QueryForm::Ksqldb
     }
 
-    /// Returns true for a ksqlDB statement that writes to a topic.
+    /// Returns true for a stored standard query.
     pub fn is_persistent_ksqldb(&self) -> bool {
-        self.mode == QueryMode::Persistent && self.form == QueryForm::Ksqldb
+        self.form == QueryForm::Ksqldb
     }
 
     /// Returns true if windows depend on the time columns of streams. Otherwise, they only group

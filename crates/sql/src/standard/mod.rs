@@ -1,4 +1,4 @@
-//! The planner for standard SQL. It knows nothing about topics, partitions or state.
+//! The planner for PostgreSQL's language. It knows nothing about topics, partitions or state.
 //!
 //! Planning has these steps:
 //! 1. `bind` resolves names and checks types, and builds a `graph` of relations. For a relational
@@ -17,7 +17,6 @@
 //! needs a new plan version.
 
 mod bind;
-mod constructs;
 mod expressions;
 mod filters;
 mod graph;
@@ -35,22 +34,20 @@ mod time_bounds;
 mod views;
 mod windows;
 
-pub(crate) use constructs::has_aggregate;
-pub use constructs::uses_standard_construct;
 pub use plan::*;
 
-use crate::error::{Error, Result};
-use crate::parser::syntax::{Emit, Location, Query, SourceKind, WindowKind};
+use crate::error::{Error, Result, SqlState};
+use crate::parser::syntax::{Emit, Location, Query, SourceKind};
 use crate::planner::Planner;
 use graph::Graph;
 
-/// Limits the state that one row creates in a persistent query, which has no memory limit.
-const WINDOWS_PER_ROW_MAX: i64 = 10_000;
+/// The aggregate functions of standard SQL.
+const STANDARD_AGGREGATES: [&str; 5] = ["COUNT", "SUM", "AVG", "MIN", "MAX"];
 
-/// Plans a query by the rules of standard SQL.
-pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Result<Plan> {
-    let form = if mode == QueryMode::OneTime { QueryForm::Relational } else { QueryForm::Ksqldb };
-    plan_as(query, Graph::new(planner, mode, form), SourceKind::Stream)
+/// Plans a `SELECT` that runs once.
+pub fn plan_one_time(query: &Query, planner: &Planner<'_>) -> Result<Plan> {
+    let graph = Graph::new(planner, QueryMode::OneTime, QueryForm::Relational);
+    plan_as(query, graph, SourceKind::Stream)
 }
 
 /// Plans the query of a materialized view or a subscription. `names` replace the names of its
@@ -70,12 +67,9 @@ pub(crate) fn plan_view(query: &Query, planner: &Planner<'_>, names: &[String]) 
     plan_bound(query, graph, &selection, SourceKind::Stream)
 }
 
-/// Plans a persistent query. A result that can be either a stream or a table gets the sink's kind.
-pub(crate) fn plan_persistent(
-    query: &Query,
-    planner: &Planner<'_>,
-    sink: SourceKind,
-) -> Result<Plan> {
+/// Plans the query of a ksqlDB statement that an earlier release ran on this planner. A result that
+/// can be either a stream or a table gets the sink's kind.
+pub(crate) fn plan_stored(query: &Query, planner: &Planner<'_>, sink: SourceKind) -> Result<Plan> {
     plan_as(query, Graph::new(planner, QueryMode::Persistent, QueryForm::Ksqldb), sink)
 }
 
@@ -140,21 +134,11 @@ fn plan_bound(
     })
 }
 
-/// Rejects a new persistent query that puts a row in too many windows.
-pub(crate) fn check_windows_per_row(query: &Query) -> Result<()> {
-    if let Some(WindowKind::Hopping(size, advance)) = query.window.map(|window| window.kind)
-        && size > advance.saturating_mul(WINDOWS_PER_ROW_MAX)
-    {
-        let construct = format!("HOPPING with more than {WINDOWS_PER_ROW_MAX} windows per row");
-        return unsupported(query.location, &construct, "Increase ADVANCE BY, or reduce SIZE.");
-    }
-    Ok(())
-}
-
 fn error_at(location: Location, message: impl std::fmt::Display) -> Error {
     Error::new(format!("line {}:{}: {message}", location.line, location.column))
 }
 
 fn unsupported<T>(location: Location, construct: &str, hint: &str) -> Result<T> {
-    Err(error_at(location, format!("{construct} is not supported. {hint}")))
+    Err(error_at(location, format!("{construct} is not supported. {hint}"))
+        .with_state(SqlState::FeatureNotSupported))
 }

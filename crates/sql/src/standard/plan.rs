@@ -32,7 +32,8 @@ pub enum QueryMode {
 /// The rules that the form of a statement selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryForm {
-    /// A continuous ksqlDB statement, in which streams follow watermarks and look up tables.
+    /// A persistent ksqlDB statement: a stateless one, or a stored standard query, in which streams
+    /// follow watermarks and look up tables.
     Ksqldb,
     /// A one-time query, a view or a subscription. A stream is a relation that only grows, and
     /// time is an ordinary column.
@@ -60,7 +61,7 @@ pub struct Plan {
     /// Inputs precede their readers, and every node leads to the last one, which is the result.
     pub nodes: Vec<Node>,
     /// The number of leading result columns that were selected. Any others are sort keys, window
-    /// bounds, or key columns that a push query or a view does not select.
+    /// bounds, or key columns that a view does not select.
     pub selected: usize,
     /// The `ORDER BY` clause of a one-time query, over the result's columns.
     pub order: Vec<SortKey>,

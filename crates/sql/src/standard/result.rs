@@ -193,8 +193,7 @@ impl ResultLayout {
                 keys.position(column, &self.columns).unwrap_or_else(|| self.append(graph, column)),
             );
         }
-        let is_persistent = graph.mode == QueryMode::Persistent;
-        if is_persistent && self.columns.len() > self.selected {
+        if self.columns.len() > self.selected {
             let names = |columns: &[ColumnId]| {
                 columns.iter().map(|id| graph.name(*id)).collect::<Vec<_>>().join(", ")
             };
@@ -209,7 +208,7 @@ impl ResultLayout {
             );
             return Err(error_at(location, message));
         }
-        if is_persistent && positions.is_empty() {
+        if positions.is_empty() {
             let column = graph.add_column(CONSTANT_KEY, SqlType::Integer, Role::Plain);
             self.constant_key = Some(column);
             self.columns.insert(0, column);
@@ -218,21 +217,17 @@ impl ResultLayout {
             positions.insert(0);
         }
         let mut positions: Vec<_> = positions.into_iter().collect();
-        for &bound in bounds {
-            // A bound that a persistent query selects is a value column.
-            let selected = self.position(bound).filter(|_| !is_persistent);
-            positions.push(selected.unwrap_or_else(|| self.append(graph, bound)));
-        }
+        // A selected bound is a value column, so the key has another copy.
+        positions.extend(bounds.iter().map(|bound| self.append(graph, *bound)));
         Ok(positions)
     }
 
     fn check_columns(&self, graph: &Graph<'_>, location: Location) -> Result<()> {
-        let is_persistent = graph.mode == QueryMode::Persistent;
         let mut seen = BTreeSet::new();
         for (name, column) in self.names.iter().zip(&self.columns).take(self.selected) {
             let message = if !seen.insert(name) {
                 format!("Duplicate column name in the result: `{name}`. Rename one with AS.")
-            } else if is_persistent && is_reserved(name) {
+            } else if graph.is_continuous() && is_reserved(name) {
                 format!(
                     "Reserved column name in select: `{name}`. Please remove or alias the column."
                 )

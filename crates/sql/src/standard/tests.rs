@@ -1,10 +1,9 @@
-//! Tests of the syntax, the keys, the plans and the errors of standard queries.
+//! Tests of the syntax, the keys, the plans and the errors of stored and one-time queries.
 
 mod time;
 
 use std::sync::Arc;
 
-use super::QueryMode::{OneTime, Persistent, Push};
 use super::*;
 use crate::Engine;
 use crate::functions::FunctionContext;
@@ -29,6 +28,12 @@ const SOURCES: &str = "
 const RANKED: &str =
     "WITH r AS (SELECT *, ROW_NUMBER() OVER (PARTITION BY x ORDER BY v) rn FROM a)";
 
+/// A planner's entry point.
+type Mode = fn(&Query, &Planner<'_>) -> Result<Plan>;
+
+const ONE_TIME: Mode = plan_one_time;
+const STORED: Mode = |query, planner| plan_stored(query, planner, SourceKind::Stream);
+
 fn query(text: &str) -> Result<Query> {
     match parse(&format!("{text};"), &mut CustomTypes::new())?.remove(0).statement {
         Statement::Select(query) => Ok(*query),
@@ -52,8 +57,8 @@ fn with_planner<T>(run: impl FnOnce(&Planner<'_>) -> T) -> T {
     })
 }
 
-fn plan(text: &str, mode: QueryMode) -> Result<Plan> {
-    with_planner(|planner| plan_query(&query(text)?, planner, mode))
+fn plan(text: &str, mode: Mode) -> Result<Plan> {
+    with_planner(|planner| mode(&query(text)?, planner))
 }
 
 /// Checks lines of the form `query => expected`.
@@ -67,7 +72,7 @@ fn check(cases: &str, actual: impl Fn(&str) -> String, matches: fn(&str, &str) -
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-fn check_results(mode: QueryMode, cases: &str) {
+fn check_results(mode: Mode, cases: &str) {
     check(cases, |text| describe_result(&plan(text, mode).expect(text)), str::eq);
 }
 
@@ -87,7 +92,7 @@ fn describe_result(plan: &Plan) -> String {
 #[test]
 fn joins_derive_their_keys() {
     check_results(
-        Persistent,
+        STORED,
         "SELECT a.id, b.id, w FROM a LEFT JOIN b ON a.x = b.id => table A_ID* B_ID W
          SELECT a.id, b.id FROM a RIGHT JOIN b ON a.id = b.x => table A_ID B_ID*
          SELECT a.id, b.id FROM a LEFT JOIN b ON a.id = b.x => table A_ID* B_ID*
@@ -108,7 +113,7 @@ fn joins_derive_their_keys() {
 #[test]
 fn aggregates_and_unions_derive_their_keys() {
     check_results(
-        Persistent,
+        STORED,
         "SELECT COUNT(*), AVG(d) FROM s => table ROWKEY* KSQL_COL_0 KSQL_COL_1
          SELECT x % 2 m, k, MAX(v) top FROM s GROUP BY 2, m HAVING top > 1 => table M* K* TOP
          SELECT DISTINCT x, v + 1 n FROM a => table X* N*
@@ -119,9 +124,8 @@ fn aggregates_and_unions_derive_their_keys() {
          SELECT k, ROWTIME t, e FROM (SELECT k, EXPLODE(tags) e FROM s) => stream K* T E
          SELECT id, RANDOM() r FROM (SELECT * FROM a) WHERE x > 1 => table ID* R",
     );
-    check_results(Push, "SELECT MIN(v) m FROM a GROUP BY x => table M X*");
     check_results(
-        OneTime,
+        ONE_TIME,
         "SELECT 1, NULL n => stream KSQL_COL_0 N
          SELECT x FROM s GROUP BY x ORDER BY SUM(v) DESC, 1 => stream X SUM(V)
          SELECT l.k FROM s l LEFT JOIN s r WITHIN 1 HOUR ON l.x = r.x => stream L_K",
@@ -130,7 +134,7 @@ fn aggregates_and_unions_derive_their_keys() {
 
 #[test]
 fn top_n_key_depends_on_the_limit_and_the_selection() {
-    check_results(Persistent,
+    check_results(STORED,
         "RANKED SELECT * FROM r WHERE rn < 2 => table ID X* V RN
          RANKED SELECT * FROM r WHERE v > 0 AND 3 >= rn => table ID X* V RN*
          RANKED SELECT id, x FROM r WHERE rn <= 3 => table ID* X
@@ -160,15 +164,15 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
     check(
         "SELECT y FROM (SELECT x + 1 y, v * 2 z, k FROM s) WHERE k = 'a' => scan2 filter2 map1
          SELECT SUM(x / 2), MAX(x / 2), SUM(x / 2.0) FROM s => scan1 map2 group3 map3
-         SELECT w FROM a JOIN b ON a.x = b.id WHERE w > 1 => scan2 scan2 filter2 join4 map2
-         SELECT w FROM a LEFT JOIN b ON a.x = b.id WHERE w IS NULL => scan2 scan2 join4 filter4 map2
-         SELECT w FROM a LEFT JOIN b ON a.x = b.id AND v > 1 AND w > 1 => scan3 scan2 filter2 join5 map2
+         SELECT a.id, w FROM a JOIN b ON a.x = b.id WHERE w > 1 => scan2 scan2 filter2 join4 map2
+         SELECT a.id, w FROM a LEFT JOIN b ON a.x = b.id WHERE w IS NULL => scan2 scan2 join4 filter4 map2
+         SELECT a.id, w FROM a LEFT JOIN b ON a.x = b.id AND v > 1 AND w > 1 => scan3 scan2 filter2 join5 map2
          WITH t AS (SELECT x + 1 y FROM s) SELECT * FROM t UNION ALL SELECT * FROM t => scan1 map1 union1 map1
          SELECT id FROM a WHERE x IN (SELECT x FROM s WHERE v > 1) => scan2 scan2 filter2 map1 group1 join2 map1
          SELECT k FROM s WHERE EXISTS (SELECT * FROM b WHERE x = s.x) => scan2 scan2 map1 join2 map1
          SELECT n FROM (SELECT x, COUNT(*) OVER (ORDER BY t) n FROM e) WHERE x > 1 => scan2 timed3 filter3 map1
          RANKED SELECT id FROM r WHERE rn <= 3 => scan3 rank3 map1",
-        |text| plan(text, Push).expect(text).nodes.iter().map(step).collect::<Vec<_>>().join(" "),
+        |text| plan(text, STORED).expect(text).nodes.iter().map(step).collect::<Vec<_>>().join(" "),
         str::eq,
     );
 }
@@ -193,6 +197,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT * FROM s JOIN c ON x = p => whole primary key: C.P, C.Q
          SELECT a.id FROM a JOIN b ON a.x = b.x => Add B.ID to
          SELECT b.id FROM a LEFT JOIN b ON a.id = b.id => Add A.ID to
+         SELECT MIN(v) m FROM a GROUP BY x => Add X to
          SELECT * FROM visits => Add WINDOWSTART, WINDOWEND to
          RANKED SELECT id, rn FROM r WHERE rn <= 2 => Add X to
          RANKED SELECT * FROM r WHERE rn = 1 OR x = 1 => 1:22: ROW_NUMBER without a limit
@@ -204,7 +209,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT COLLECT_SET(x) FROM a => COLLECT_SET over a table
          SELECT id FROM a WHERE RANDOM() < 0.5 => RANDOM()
          SELECT DISTINCT UUID() FROM a => UUID()",
-        |text| plan(text, Persistent).err().expect(text).message,
+        |text| plan(text, STORED).err().expect(text).message,
         |message, expected| message.starts_with("line 1:") && message.contains(expected),
     );
 }
@@ -221,20 +226,20 @@ fn size_and_depth_are_bounded() {
     let doubling =
         (0..40).map(|n| format!("t{} AS (SELECT * FROM t{n} UNION ALL SELECT * FROM t{n})", n + 1));
     let doubling = doubling.collect::<Vec<_>>().join(", ");
-    assert!(plan(&nested("x + x AS x", 64), Push).is_ok());
+    assert!(plan(&nested("x + x AS x", 64), STORED).is_ok());
     let terms = |operator| vec!["x > 1"; 990].join(operator);
     let long = format!(
         "SELECT {} FROM (SELECT * FROM s WHERE {}) GROUP BY 1",
         terms(" OR "),
         terms(" AND ")
     );
-    assert!(plan(&long, Push).is_ok());
+    assert!(plan(&long, STORED).is_ok());
     for text in [
         nested("*", 10_000),
         nested("*, *", 40),
         format!("WITH t0 AS (SELECT x FROM s), {doubling} SELECT * FROM t40"),
     ] {
-        assert!(plan(&text, Push).err().expect("an error").message.contains(" too "));
+        assert!(plan(&text, STORED).err().expect("an error").message.contains(" too "));
     }
 }
 
@@ -281,38 +286,14 @@ fn sources_follow_the_scope_of_with_names() {
                 SELECT x FROM a UNION ALL SELECT x FROM t UNION ALL SELECT x FROM b";
     assert!(query(text).expect(text).sources().eq(["A", "S", "B"]));
     assert!(
-        plan(text, OneTime).expect(text).sources().map(|source| &source.name).eq(["A", "S", "B"])
-    );
-}
-
-#[test]
-fn only_standard_constructs_replace_ksqldbs_errors() {
-    check(
-        "SELECT v FROM a JOIN b ON a.x = b.x => true
-         SELECT a.id, w FROM a JOIN b ON a.id = b.id => true
-         SELECT MIN(v) FROM a GROUP BY x => true
-         SELECT x, COUNT(*) FROM s GROUP BY 1 => true
-         SELECT * FROM visits => true
-         SELECT v FROM s JOIN e WITHIN 1 DAY ON s.k = e.k AND s.x < e.x => true
-         SELECT v FROM s JOIN e ON s.k = e.k => false
-         SELECT v FROM s => false
-         SELECT x, x y, COUNT(*) FROM s GROUP BY x => false
-         SELECT COUNT(*) FROM s GROUP BY x => false
-         SELECT v FROM a JOIN b ON a.id = b.id => false",
-        |text| {
-            with_planner(|planner| {
-                uses_standard_construct(&query(text).expect(text), planner, Persistent)
-            })
-            .to_string()
-        },
-        str::eq,
+        plan(text, ONE_TIME).expect(text).sources().map(|source| &source.name).eq(["A", "S", "B"])
     );
 }
 
 #[test]
 fn standard_function_names_are_evaluated() {
     let evaluate = |text: &str| {
-        let plan = plan(&format!("SELECT {text}"), OneTime).expect(text);
+        let plan = plan(&format!("SELECT {text}"), ONE_TIME).expect(text);
         let Operation::Project(values) = &plan.result().operation else { panic!("no projection") };
         values[0].typed.evaluate(&[]).expect(text).to_string()
     };

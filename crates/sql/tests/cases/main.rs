@@ -3,8 +3,8 @@
 //! `SQL_CASES` sets the directory of ksqlDB's cases, relative to the project root. An argument after
 //! `--` selects the cases whose ID contains it. Exactly the cases in `known-failures.txt` must fail.
 //!
-//! Every case runs with both values of `ottla.sql.standard`. With `true`, exactly the statements in
-//! `standard-answers.txt` must be accepted although their cases expect a refusal.
+//! Exactly the statements in `postgresql-answers.txt` must be accepted although their cases expect a
+//! refusal.
 
 mod case;
 mod compare;
@@ -23,11 +23,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use case::Case;
-use ottla_sql::rules::STANDARD_SETTING;
 
 const DEFAULT_DIRECTORY: &str = "../shared/sql-cases";
 const KNOWN_FAILURES: &str = include_str!("known-failures.txt");
-const STANDARD_ANSWERS: &str = include_str!("standard-answers.txt");
+const POSTGRESQL_ANSWERS: &str = include_str!("postgresql-answers.txt");
 /// Starts the error of a case whose statements were accepted although it expects a refusal.
 const NOT_REFUSED: &str = "not refused";
 const QUERY_THREADS: usize = 2;
@@ -56,14 +55,9 @@ fn main() -> ExitCode {
         println!("skipped: ksqlDB's cases are not in {}", ksqldb.display());
     }
 
-    let mut failed = 0;
-    for is_standard in [false, true] {
-        let [queries, requests] =
-            [&queries, &requests].map(|cases| with_setting(cases, is_standard));
-        let mut errors = run_all(&queries, QUERY_THREADS, |case, _| run::run(case));
-        errors.extend(rest::run_all(&requests));
-        failed += report(is_standard, queries.iter().chain(&requests).zip(errors));
-    }
+    let mut errors = run_all(&queries, QUERY_THREADS, |case, _| run::run(case));
+    errors.extend(rest::run_all(&requests));
+    let failed = report(queries.iter().chain(&requests).zip(errors));
     println!(
         "four partitions: {} queries compared, {} left out",
         partitions::COMPARED.load(Ordering::Relaxed),
@@ -73,7 +67,7 @@ fn main() -> ExitCode {
     if ksqldb.is_dir() && filter.is_none() {
         for id in KNOWN_FAILURES
             .lines()
-            .chain(STANDARD_ANSWERS.lines())
+            .chain(POSTGRESQL_ANSWERS.lines())
             .filter(|line| !line.is_empty() && !line.starts_with('#'))
         {
             assert!(cases.clone().any(|case| case.id == id), "this case did not run: {id}");
@@ -82,42 +76,29 @@ fn main() -> ExitCode {
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn with_setting(cases: &[Case], is_standard: bool) -> Vec<Case> {
-    let mut cases = cases.to_vec();
-    for case in &mut cases {
-        case.properties.insert(0, (STANDARD_SETTING.to_owned(), is_standard.to_string()));
-    }
-    cases
-}
-
-/// Prints the results for one value of the setting. Returns the number of failures.
-fn report<'a>(
-    is_standard: bool,
-    results: impl Iterator<Item = (&'a Case, Option<String>)>,
-) -> usize {
+/// Prints the results. Returns the number of failures.
+fn report<'a>(results: impl Iterator<Item = (&'a Case, Option<String>)>) -> usize {
     let mut passed = 0;
     let mut answered = 0;
     let mut failed = 0;
     for (Case { id, .. }, error) in results {
         let is_known = KNOWN_FAILURES.lines().any(|line| line == id);
-        let is_answered = is_standard && STANDARD_ANSWERS.lines().any(|line| line == id);
+        let is_answered = POSTGRESQL_ANSWERS.lines().any(|line| line == id);
         match error {
             None if !is_known && !is_answered => passed += 1,
             Some(error) if is_answered && error.starts_with(NOT_REFUSED) => answered += 1,
             Some(_) if is_known => {
-                println!("known failure: {id} ({STANDARD_SETTING}={is_standard})")
+                println!("known failure: {id}")
             }
             error => {
-                let list = if is_known { "known-failures.txt" } else { "standard-answers.txt" };
+                let list = if is_known { "known-failures.txt" } else { "postgresql-answers.txt" };
                 let reason = error.unwrap_or_else(|| format!("it passes, but is in {list}"));
-                println!("not ok {id} ({STANDARD_SETTING}={is_standard}): {reason}");
+                println!("not ok {id}: {reason}");
                 failed += 1;
             }
         }
     }
-    println!(
-        "cases: {passed} passed, {failed} failed, {answered} refusals answered ({STANDARD_SETTING}={is_standard})"
-    );
+    println!("cases: {passed} passed, {failed} failed, {answered} refusals answered");
     failed
 }
 

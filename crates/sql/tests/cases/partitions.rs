@@ -7,7 +7,6 @@ use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sql::Engine;
 use ottla_sql::catalog::KeyWindow;
 use ottla_sql::engine::PersistentQuery;
-use ottla_sql::expression::is_enabled;
 use ottla_sql::formats::codec;
 use ottla_sql::stored::write_row;
 use ottla_streams_core::task::ProducerRecord;
@@ -29,9 +28,7 @@ pub fn compare(
     records: &[(String, Record)],
 ) -> Result<(), String> {
     let sql = case.statements.join(" ").to_uppercase();
-    // The setting does not change a ksqlDB query's topology, so one comparison is enough.
-    let is_repeat = is_enabled(&engine.settings, ottla_sql::rules::STANDARD_SETTING);
-    if is_repeat || records.is_empty() || !(sql.contains("JOIN ") || sql.contains("GROUP BY")) {
+    if records.is_empty() || !(sql.contains("JOIN ") || sql.contains("GROUP BY")) {
         return Ok(());
     }
     if depends_on_partitions(&sql, records) {

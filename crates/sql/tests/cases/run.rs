@@ -133,11 +133,9 @@ pub fn run(case: &Case) -> Result<(), String> {
     let expected = case.json.get("expectedException");
     let has_inputs = !list(&case.json, "inputs").is_empty();
     let outcome = execute(&mut engine, case, &mut topics);
-    let has_standard_query = engine.running.values().any(|query| query.standard.is_some());
     let queries = match (outcome, expected) {
-        (Ok(_), None) if has_standard_query => return Err("planned as a standard query".to_owned()),
         (Ok(queries), None) => queries,
-        (Ok(queries), Some(_)) if has_inputs && !has_standard_query => queries,
+        (Ok(queries), Some(_)) if has_inputs => queries,
         (Ok(_), Some(expected)) => {
             return Err(format!("{NOT_REFUSED}: {}", string_member(expected, "message")));
         }
@@ -207,7 +205,7 @@ fn check_error(error: &Error, is_last: bool, expected: &Json) -> Result<(), Stri
     {
         return Err(format!("refused at another stage: {error}"));
     }
-    if !error.message.contains(target) {
+    if !error.to_string().contains(target) {
         return Err(format!("refused with other words: {error}\n    instead of: {target}"));
     }
     Ok(())

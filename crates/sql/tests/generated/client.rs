@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use ottla_sim_support::SimRng;
 use ottla_sql::Engine;
-use ottla_sql::engine::{ResultRow, StandardClientQuery};
+use ottla_sql::engine::{ResultRow, SelectPlan, StandardClientQuery, ViewStores};
 use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::rules::Language;
 use ottla_sql_generator::{Changes, Row, compare_rows};
 
 use crate::deployment::{Deployment, Message, Outcome, to_row};
@@ -131,8 +132,11 @@ fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuer
 }
 
 fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
-    let query = engine.standard_query(&parse_select(engine, text)?)?;
-    let mut query = query.ok_or("the query is planned as a ksqlDB query")?;
+    // Without stores, every query reads its topics.
+    let select = parse_select(engine, text)?;
+    let plan = engine.plan_select(&select, Language::Postgresql, ViewStores::CatchingUp)?;
+    let SelectPlan::Batch(plan) = plan else { return Err("the query reads no topics".into()) };
+    let mut query = engine.batch_query(&plan)?;
     let mut positions = Positions::new();
     // Each source has the name of its topic.
     for topic in query.topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>() {

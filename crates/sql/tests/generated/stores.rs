@@ -1,12 +1,11 @@
 //! Reads a view's rows from the tasks' stores, as a `SELECT` with a key does.
 
-use std::sync::Arc;
-
 use ottla_sql::Engine;
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::{Materialization, PullQuery};
-use ottla_sql::processing_errors::ErrorReporter;
+use ottla_sql::engine::{SelectPlan, ViewStores};
 use ottla_sql::row::RowValue;
+use ottla_sql::rules::Language;
 use ottla_sql_generator::{Row, compare_rows};
 use ottla_streams_core::value::Value;
 
@@ -56,8 +55,14 @@ pub fn check_lookups(deployment: &Deployment<'_>, workers: &mut [Worker]) -> Out
 }
 
 fn plan_lookup(engine: &Engine, text: &str) -> Outcome<PullQuery> {
-    let reporter: ErrorReporter = Arc::new(drop);
-    Ok(engine.pull_query(&parse_select(engine, text)?, &reporter)?)
+    match engine.plan_select(
+        &parse_select(engine, text)?,
+        Language::Postgresql,
+        ViewStores::Complete,
+    )? {
+        SelectPlan::Store(pull) => Ok(pull),
+        _ => Err(format!("{text} is not a lookup").into()),
+    }
 }
 
 fn get(

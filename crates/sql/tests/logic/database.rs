@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::datum::Row;
-use ottla_sql::engine::{InsertedRecord, ResultRow};
+use ottla_sql::engine::{InsertedRecord, ResultRow, SelectPlan, ViewStores};
 use ottla_sql::expression::Supervisor;
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::{Engine, StatementOutcome};
 use ottla_streams_core::task::InputRecord;
@@ -41,6 +42,9 @@ impl Database {
         let context = FunctionContext { now: Arc::new(|| NOW_MS), ..FunctionContext::default() };
         let mut engine = Engine::new(Arc::new(MemorySchemas::default()), context);
         engine.set_zone("UTC").expect("UTC is a time zone");
+        engine
+            .settings
+            .insert(LANGUAGE_PROPERTY.to_owned(), Language::Postgresql.name().to_owned());
         let (sender, processing_log) = mpsc::channel();
         engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
         Self { engine, topics: BTreeMap::new(), processing_log }
@@ -86,7 +90,9 @@ impl Database {
     fn select(&self, select: &Query) -> Result<Answer, Box<dyn Error>> {
         // Discard the processing errors of a query that failed.
         self.processing_log.try_iter().for_each(drop);
-        let mut query = self.engine.standard_query(select)?.ok_or("not a one-time query")?;
+        let plan = self.engine.plan_select(select, Language::Postgresql, ViewStores::Complete)?;
+        let SelectPlan::Batch(plan) = plan else { return Err("not a one-time query".into()) };
+        let mut query = self.engine.batch_query(&plan)?;
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let is_overdue = move || Instant::now() > deadline;
         query.set_supervisor(Supervisor::new(&MemoryBudget::unlimited(), is_overdue));

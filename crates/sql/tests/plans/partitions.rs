@@ -314,7 +314,6 @@ fn third_source_with_another_partition_count_is_named() {
     }
     let select = "SELECT a.id, b.f, c.f FROM a JOIN b ON a.f = b.id JOIN c ON a.id = c.id";
     setup.engine.settings.insert(REPARTITION_SOURCES.to_owned(), "false".to_owned());
-    setup.engine.settings.insert(ottla_sql::rules::STANDARD_SETTING.to_owned(), "false".to_owned());
     let query = setup.query(select, PlanVersion::LATEST);
     let message = setup.engine.check_partitions(&query).expect_err("the counts differ").message;
     assert!(message.contains("`A` partitions = 4; `C` partitions = 3"), "{message}");

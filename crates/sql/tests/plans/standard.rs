@@ -1,7 +1,6 @@
-//! Which planner a statement gets, and what a standard query's stored plan guarantees.
+//! What the plan of a stored standard query guarantees.
 
-use ottla_sql::rules::STANDARD_SETTING;
-
+use super::earlier_release::standard_plan;
 use super::*;
 
 const TOTAL: &str = "CREATE OR REPLACE TABLE r AS SELECT COUNT(*) AS n FROM s;";
@@ -9,7 +8,6 @@ const KEY_JOIN: &str = "CREATE TABLE r AS SELECT t.k, u.v FROM t JOIN u ON t.k =
 
 fn sources() -> Engine {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
-    engine.settings.insert(ottla_sql::plan::REPARTITION_SOURCES.to_owned(), "false".to_owned());
     plan(
         &mut engine,
         &[
@@ -29,61 +27,66 @@ fn try_plan(engine: &mut Engine, statement: &str) -> Result<StatementPlan, Strin
     engine.plan(&parse(engine, statement)).map_err(|error| error.error.message)
 }
 
+/// Returns a standard query as the command topic has it.
+fn stored(engine: &Engine, statement: &str) -> Result<(String, String), String> {
+    let plan = standard_plan(engine, &parse(engine, statement)).map_err(|error| error.message)?;
+    Ok((statement.to_owned(), plan.to_json().to_string()))
+}
+
+#[track_caller]
+fn start_stored(engine: &mut Engine, statement: &str) -> PersistentQuery {
+    let stored = stored(engine, statement).expect(statement);
+    query(execute_plan(engine, &stored))
+}
+
 #[test]
-fn only_statements_that_ksqldb_refuses_are_standard() {
-    for (statement, is_standard) in [
-        ("CREATE TABLE r AS SELECT v, COUNT(*) AS n FROM s GROUP BY v;", false),
-        (
-            "CREATE TABLE r WITH (KEY_FORMAT='JSON') AS SELECT v, w, COUNT(*) AS n FROM s GROUP BY v, w;",
-            false,
-        ),
-        ("CREATE TABLE r AS SELECT v, w, COUNT(*) AS n FROM s GROUP BY v, w;", true),
-        ("CREATE STREAM r AS SELECT s.v, u.v FROM s JOIN u ON s.v = u.k;", false),
-        (KEY_JOIN, true),
-        (TOTAL, true),
+fn no_new_statement_is_a_standard_query() {
+    let mut engine = sources();
+    resize(&mut engine, "orders", 3);
+    assert_eq!(
+        try_plan(&mut engine, KEY_JOIN).expect(KEY_JOIN).query.expect("a query").standard,
+        None
+    );
+    for statement in [
+        TOTAL,
+        "CREATE TABLE r AS SELECT v, w, COUNT(*) AS n FROM s GROUP BY v, w;",
+        "CREATE TABLE r AS SELECT t.k, u.k FROM t JOIN u ON t.v = u.v;",
+        "CREATE TABLE r AS SELECT DISTINCT v FROM s;",
+        "INSERT INTO s SELECT * FROM (SELECT * FROM s);",
     ] {
-        let mut engine = sources();
-        resize(&mut engine, "orders", 3);
-        let explained = engine.explain(&parse(&engine, statement)).expect(statement).plan;
-        assert_eq!(explained.starts_with("Kind: standard query"), is_standard, "{explained}");
-        let stored = try_plan(&mut engine, statement).expect(statement).to_json();
-        let version = stored.get("version").map(ToString::to_string);
-        assert_eq!(version.as_deref(), Some("6"));
+        for is_in_file in [false, true] {
+            let mut engine = sources();
+            if is_in_file {
+                engine.set_headless(None);
+            }
+            let error = engine.plan(&parse(&engine, statement)).expect_err(statement).error;
+            let hint = error.hint.as_deref().unwrap_or_default();
+            assert!(hint.contains("CREATE MATERIALIZED VIEW"), "{statement}: {error}");
+        }
     }
 }
 
 #[test]
 fn standard_queries_read_committed_records_and_reject_record_handlers() {
     let mut engine = sources();
-    let outcome = engine.execute(&parse(&engine, TOTAL));
-    let Ok(ottla_sql::StatementOutcome::Query(query)) = outcome else { panic!("no query") };
+    let query = start_stored(&mut engine.clone(), TOTAL);
     assert_eq!(query.config.get("isolation.level"), None, "the default is read_committed");
 
     let setting = "errors.dead.letter.queue.topic.name";
     engine.settings.insert(setting.to_owned(), "failed".to_owned());
-    assert!(try_plan(&mut engine, TOTAL).unwrap_err().contains(setting));
+    assert!(stored(&engine, TOTAL).unwrap_err().contains(setting));
 }
 
 #[test]
 fn replay_does_not_decide_again() {
-    for (before, after, tasks) in [(3, 1, Some(3)), (1, 3, None)] {
-        let mut first = sources();
-        resize(&mut first, "orders", before);
-        first.settings.insert("ottla.sql.watermark.idle.ms".to_owned(), "5".to_owned());
-        let stored = plan(&mut first, &[KEY_JOIN]).remove(0);
-        assert!(stored.1.contains(r#""ottla.sql.watermark.idle.ms":"5""#), "{}", stored.1);
-        for setting in ["true", "false"] {
-            let mut second = sources();
-            resize(&mut second, "orders", after);
-            second.settings.insert(STANDARD_SETTING.to_owned(), setting.to_owned());
-            let query = query(execute_plan(&mut second, &stored));
-            assert_eq!(
-                second.running[&query.id].standard.as_ref().map(|layout| layout.tasks),
-                tasks
-            );
-            assert!(query.config.get(STANDARD_SETTING).is_none());
-        }
-    }
+    let mut first = sources();
+    resize(&mut first, "orders", 3);
+    first.settings.insert("ottla.sql.watermark.idle.ms".to_owned(), "5".to_owned());
+    let stored = stored(&first, KEY_JOIN).expect(KEY_JOIN);
+    assert!(stored.1.contains(r#""ottla.sql.watermark.idle.ms":"5""#), "{}", stored.1);
+    let mut second = sources();
+    let query = query(execute_plan(&mut second, &stored));
+    assert_eq!(second.running[&query.id].standard.as_ref().map(|layout| layout.tasks), Some(3));
 }
 
 #[test]
@@ -96,12 +99,11 @@ fn statement_that_an_earlier_release_refused_stays_refused() {
 
 #[test]
 fn query_with_another_state_layout_does_not_run() {
-    let mut stored = plan(&mut sources(), &[TOTAL]).remove(0);
+    let mut stored = stored(&sources(), TOTAL).expect(TOTAL);
     stored.1 = stored.1.replace(r#""stateHash":""#, r#""stateHash":"0"#);
     let mut engine = sources();
     let error = execute_plan(&mut engine, &stored).error.expect("an error").message;
     assert!(error.contains("plans query CTAS_R_0 differently"), "{error}");
-    assert!(try_plan(&mut engine, TOTAL).is_err());
 }
 
 /// If a hash changes, the stored queries of that form stop after an upgrade. Keep the old layout
@@ -114,7 +116,13 @@ fn state_layouts_do_not_change() {
         let mut engine = sources();
         resize(&mut engine, "clicks", 4);
         resize(&mut engine, "users", 2);
-        let plan = try_plan(&mut engine, statement).expect(statement);
+        let parsed = parse(&engine, statement);
+        let plan = if statement.starts_with("CREATE MATERIALIZED VIEW") {
+            engine.clone().plan(&parsed).expect(statement)
+        } else {
+            standard_plan(&engine, &parsed).expect(statement)
+        };
+        assert_eq!(engine.execute_plan(&parsed, &plan).expect(statement).error, None);
         let hash = plan.query.and_then(|query| query.standard?.state_hash).expect(statement);
         if hash != expected {
             changed.push(format!("{hash} {statement}"));
@@ -124,35 +132,22 @@ fn state_layouts_do_not_change() {
 }
 
 #[test]
-fn replacement_must_be_stateless_or_unchanged() {
+fn running_query_is_replaced_only_if_neither_query_has_state() {
     const COPY: &str = "STREAM r AS SELECT k, v FROM s";
     const NESTED: &str = "STREAM r AS SELECT k, v FROM (SELECT * FROM s) WHERE v > 0";
     const LOOKUP: &str = "STREAM r AS SELECT s.k AS k, t.v AS v FROM s JOIN t ON s.k = t.k";
     const COUNT: &str = "TABLE r AS SELECT k, COUNT(v) AS n FROM s GROUP BY k";
     const DISTINCT: &str = "TABLE r AS SELECT k, COUNT(DISTINCT v) AS n FROM s GROUP BY k";
-    for (old, new, is_accepted) in [
-        (COPY, NESTED, true),
-        (NESTED, COPY, true),
-        (NESTED, &NESTED.replace('0', "1"), true),
-        (DISTINCT, &DISTINCT.to_lowercase(), true),
-        (DISTINCT, &DISTINCT.replace("FROM s", "FROM s WHERE v > 0"), false),
-        (DISTINCT, COUNT, false),
-        (COUNT, DISTINCT, false),
-        (LOOKUP, NESTED, false),
-        (NESTED, LOOKUP, false),
-    ] {
+    for (old, new, is_accepted) in
+        [(NESTED, COPY, true), (DISTINCT, COUNT, false), (NESTED, LOOKUP, false)]
+    {
         let mut engine = sources();
-        let old =
-            try_plan(&mut engine, &format!("CREATE {old};")).expect(old).query.expect("a query");
-        resize(&mut engine, "clicks", 2);
-        resize(&mut engine, "users", 2);
+        let old = start_stored(&mut engine, &format!("CREATE {old};"));
         let new = format!("CREATE OR REPLACE {new};");
         let replaced = try_plan(&mut engine, &new);
         if is_accepted {
-            assert_eq!(
-                replaced.expect(&new).query.expect("a query").application_id,
-                old.application_id
-            );
+            let replaced = replaced.expect(&new).query.expect("a query");
+            assert_eq!(replaced.application_id.as_deref(), Some(old.config.application_id()));
         } else {
             let terminate = format!("TERMINATE {};", old.id);
             let error = replaced.expect_err(&new);
@@ -175,30 +170,43 @@ fn queries_file_recognizes_earlier_plans_by_their_topics() {
             internal_topics(&query(sources().execute_plan(&parsed, &plan).expect(statement)));
         Ok::<_, String>((plan.query, topics))
     };
-    let standard = start(KEY_JOIN, 3, &[]).expect("a standard query");
-    // Later releases must derive the same name.
-    assert!(standard.1[0].contains("_plan_8647dc68d7f4ac1b-"), "{:?}", standard.1);
+    // Every release must derive this name.
+    let application = "_confluent-ksql-default_query_CTAS_R_0_plan_8647dc68d7f4ac1b";
+    let changelog = format!("{application}-State-changelog");
+    let standard = start(KEY_JOIN, 3, std::slice::from_ref(&changelog)).expect("a standard query");
+    assert!(standard.1.contains(&changelog), "{:?}", standard.1);
     for partitions in [1, 5] {
         assert_eq!(start(KEY_JOIN, partitions, &standard.1).as_ref(), Ok(&standard));
     }
     let ksqldb = start(KEY_JOIN, 1, &[]).expect("a ksqlDB query");
+    assert_eq!(ksqldb.0.expect("a query").standard, None);
     let edited = KEY_JOIN.replace("u.v", "u.v + 1 AS v");
-    for (statement, earlier) in [(&edited[..], &standard.1), (KEY_JOIN, &ksqldb.1)] {
+    let nested = KEY_JOIN.replace("JOIN u", "JOIN (SELECT * FROM u) u");
+    for (statement, earlier) in [(&edited, &standard.1), (&nested, &ksqldb.1)] {
         let error = start(statement, 3, earlier).expect_err(statement);
         assert!(error.contains("has run with a different plan"), "{error}");
     }
 }
 
 #[test]
+fn stateless_query_of_a_queries_file_keeps_reading_its_view() {
+    let mut engine = sources();
+    plan(&mut engine, &["CREATE MATERIALIZED VIEW positive AS SELECT v FROM s WHERE v > 0;"]);
+    let statement = "CREATE STREAM r AS SELECT v FROM positive;";
+    assert!(try_plan(&mut engine, statement).unwrap_err().contains("is a materialized view"));
+    engine.select_version_by_topics(&parse(&engine, statement));
+    let plan = try_plan(&mut engine, statement).expect(statement);
+    assert!(plan.query.expect("a query").standard.is_some());
+}
+
+#[test]
 fn sources_at_any_depth_cannot_be_dropped() {
     let mut engine = sources();
-    plan(
+    start_stored(
         &mut engine,
-        &[
-            "CREATE TABLE r AS WITH u AS (SELECT v FROM t) SELECT SUM(v) AS n FROM (SELECT v FROM u UNION ALL SELECT v FROM s);",
-            "DROP TABLE u;",
-        ],
+        "CREATE TABLE r AS WITH u AS (SELECT v FROM t) SELECT SUM(v) AS n FROM (SELECT v FROM u UNION ALL SELECT v FROM s);",
     );
+    plan(&mut engine, &["DROP TABLE u;"]);
     for statement in ["DROP TABLE t;", "DROP STREAM s;"] {
         assert!(try_plan(&mut engine, statement).expect_err(statement).contains("[R]"));
     }
@@ -209,9 +217,9 @@ fn topic_that_is_both_stream_and_table_needs_one_start_offset() {
     let mut engine = sources();
     plan(&mut engine, &["CREATE STREAM c (v INT) WITH (KAFKA_TOPIC='users', FORMAT='JSON');"]);
     let join = "CREATE STREAM r AS SELECT t.v FROM (SELECT * FROM c) c JOIN t ON c.v = t.k;";
-    assert!(try_plan(&mut engine, join).unwrap_err().contains("as a stream and as a table"));
+    assert!(stored(&engine, join).unwrap_err().contains("as a stream and as a table"));
     engine.settings.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
-    try_plan(&mut engine, join).expect(join);
+    stored(&engine, join).expect(join);
 }
 
 #[test]
@@ -219,7 +227,7 @@ fn windows_per_row_are_limited() {
     let hopping = |size: i64| {
         let window = format!("WINDOW HOPPING (SIZE {size} SECONDS, ADVANCE BY 2 SECONDS)");
         let select = format!("SELECT k, COUNT(DISTINCT v) AS n FROM s {window} GROUP BY k");
-        try_plan(&mut sources(), &format!("CREATE TABLE r AS {select};"))
+        stored(&sources(), &format!("CREATE TABLE r AS {select};"))
     };
     hopping(20_000).expect("a query at the limit");
     assert!(hopping(20_001).unwrap_err().contains("more than 10000 windows per row"));

@@ -84,12 +84,12 @@ fn a_live_table_row_stays_live_in_every_format() {
             "{INPUT}); CREATE TABLE t WITH (VALUE_FORMAT={properties}) AS
              SELECT {selected} FROM (SELECT * FROM input) GROUP BY s;"
         );
-        let table = run(&mut engine, &statements).expect("a query");
+        let table = run_stored(&mut engine, &statements).expect("a query");
         let written = pipe(&table, &[keyless(r#"{"s":"k"}"#), keyless("{}")]);
         let records: Vec<_> =
             written.into_iter().map(|record| (record.key, record.value, 5)).collect();
         let count = "CREATE TABLE c WITH (FORMAT='JSON') AS SELECT COUNT(*) AS n FROM t;";
-        let counted = pipe(&run(&mut engine, count).expect("a query"), &records);
+        let counted = pipe(&run_stored(&mut engine, count).expect("a query"), &records);
         let reported = reported.lock().expect("not poisoned");
         assert_eq!(
             *reported,
@@ -110,13 +110,13 @@ fn a_null_that_the_format_cannot_hold_is_reported() {
     let statements = format!(
         "{INPUT}); CREATE TABLE t WITH (VALUE_FORMAT='KAFKA') AS SELECT MAX(n) AS m FROM input;"
     );
-    let written = pipe(&run(&mut engine, &statements).expect("a query"), &[keyless("{}")]);
+    let written = pipe(&run_stored(&mut engine, &statements).expect("a query"), &[keyless("{}")]);
     assert!(matches!(&written[..], [tombstone] if tombstone.value.is_none()), "{written:?}");
     assert!(reported.lock().expect("not poisoned")[0].contains("cannot serialize"));
 }
 
 #[test]
-fn the_timestamp_extractor_and_the_deserialization_handler_apply_to_both_dialects() {
+fn the_timestamp_extractor_and_the_deserialization_handler_apply_to_both_planners() {
     for from in ["input", "(SELECT * FROM input)"] {
         let (mut engine, _) = reporting_engine();
         for (key, class) in [
@@ -128,7 +128,7 @@ fn the_timestamp_extractor_and_the_deserialization_handler_apply_to_both_dialect
                 .insert(format!("ksql.streams.{key}"), format!("org.apache.kafka.streams.{class}"));
         }
         let query =
-            run(&mut engine, &format!("{INPUT}); CREATE STREAM o AS SELECT * FROM {from};"))
+            run_stored(&mut engine, &format!("{INPUT}); CREATE STREAM o AS SELECT * FROM {from};"))
                 .expect("a query");
         assert_eq!(pipe(&query, &[keyless("{}")])[0].timestamp, Some(77));
         let mut driver =

@@ -2,9 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ottla_sql::parser::syntax::Statement;
-use ottla_streams_core::task::InputRecord;
-
 use super::*;
 
 #[test]
@@ -18,36 +15,8 @@ fn a_watermark_over_the_output_of_a_query_draws_a_warning() {
         ("INSERT INTO r SELECT * FROM clicks;", 1),
         ("TERMINATE ALL; CREATE STREAM t AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM r;", 1),
     ] {
-        let id = run(&mut engine, statement).expect("a query").id;
+        let id = run_stored(&mut engine, statement).expect("a query").id;
         assert_eq!(engine.query_warnings(&id).len(), warnings, "{statement}");
-    }
-}
-
-#[test]
-fn push_query_reads_future_rows_and_explains_the_late_rows_that_follow() {
-    for (now, has_hint) in [(0, true), (9_000_000, false)] {
-        let (engine, reported) = limited_engine(i64::MAX, 3_600_000);
-        let select = "SELECT COUNT(*) OVER (ORDER BY ROWTIME) FROM clicks EMIT CHANGES;";
-        let parsed = engine.parse(select).expect(select).remove(0);
-        let Statement::Select(query) = parsed.statement else { panic!("not a SELECT") };
-        let mut query = engine.standard_query(&query).expect(select).expect("a standard query");
-        query.set_partitions("clicks", 1);
-        for (offset, timestamp) in [(0, 9_000_000), (1, 5)] {
-            let record = InputRecord {
-                topic: "clicks".into(),
-                partition: 0,
-                offset,
-                timestamp,
-                key: None,
-                value: Some("{}".into()),
-                headers: Vec::new(),
-            };
-            query.process(&[record], Some(0), now, &mut |_| Ok(())).expect("a record");
-            query.tick(&|_, _| Some(0), now, &mut |_| Ok(())).expect("a tick");
-        }
-        let reported = reported.lock().expect("not poisoned");
-        assert!(matches!(&reported[..], [only] if only.contains("a late row")), "{reported:?}");
-        assert_eq!(reported[0].contains("in the future"), has_hint);
     }
 }
 
@@ -56,7 +25,7 @@ fn deduplication_passes_a_late_row_unless_its_key_has_a_result() {
     let (mut engine, reported) = reporting_engine();
     let statement = "CREATE STREAM r AS SELECT page, user_id FROM
         (SELECT *, ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME) rn FROM clicks) WHERE rn = 1;";
-    let query = run(&mut engine, statement).expect("a query");
+    let query = run_stored(&mut engine, statement).expect("a query");
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     let rows = [("a", 10), ("b", 20), ("c", 5), ("c", 6), ("a", 4), ("b", 3), ("d", 30)];
     for (page, second) in rows {
@@ -75,7 +44,7 @@ fn table_history_outlives_a_long_session_and_then_expires() {
     let statement = "CREATE STREAM r AS SELECT COUNT(DISTINCT name) n
         FROM TABLE(SESSION(TABLE clicks PARTITION BY page, DESCRIPTOR(ROWTIME), INTERVAL '2' SECOND)) c
         JOIN users ON user_id = id GROUP BY window_start, window_end;";
-    let query = run(&mut engine(), statement).expect("a query");
+    let query = run_stored(&mut engine(), statement).expect("a query");
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for second in (1..=10).chain([100]) {
         let user = format!(r#"{{"name":"<{second}>"}}"#);
@@ -101,7 +70,7 @@ fn a_session_that_grows_backward_joins_the_table_as_of_each_row() {
     let statement = "CREATE STREAM r AS SELECT COUNT(DISTINCT name) n
         FROM TABLE(SESSION(TABLE clicks PARTITION BY user_id, DESCRIPTOR(ROWTIME), INTERVAL '10' SECOND)) c
         JOIN users ON user_id = id GROUP BY window_start, window_end;";
-    let query = run(&mut engine(), statement).expect("a query");
+    let query = run_stored(&mut engine(), statement).expect("a query");
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for (topic, value, second) in [
         ("users", r#"{"name":"old"}"#, 0),
@@ -128,7 +97,7 @@ fn only_standard_rows_without_a_key_stay_in_the_partition_of_their_task() {
         ("clicks PARTITION BY NULL", None),
     ] {
         let statement = format!("CREATE STREAM r AS SELECT * FROM {select};");
-        let query = run(&mut engine(), &statement).expect("a query");
+        let query = run_stored(&mut engine(), &statement).expect("a query");
         let mut driver =
             TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
         let record = (Some(Bytes::from("a")), Some(Bytes::from("{}")));
@@ -148,8 +117,8 @@ fn results_that_are_about_to_expire_draw_one_warning() {
             limits.set_retention_ms(Some(1000));
             Arc::new(limits)
         }));
-        let query =
-            run(&mut engine, &format!("CREATE STREAM r AS SELECT {select};")).expect("a query");
+        let query = run_stored(&mut engine, &format!("CREATE STREAM r AS SELECT {select};"))
+            .expect("a query");
         let mut driver =
             TopologyTestDriver::new(&query.topology, &query.config, 5000).expect("a driver");
         for (timestamp, warnings) in [(4500, 0), (4050, 1), (0, 1)] {

@@ -1,17 +1,9 @@
 //! The row order and the limits of one-time queries.
 
-use ottla_sql::engine::{ResultRow, StandardClientQuery};
-use ottla_sql::parser::syntax::Statement;
+use ottla_sql::engine::ResultRow;
 use ottla_streams_core::task::InputRecord;
 
 use super::*;
-
-fn start(engine: &Engine, select: &str) -> Result<StandardClientQuery, String> {
-    let parsed = engine.parse(select).expect(select).remove(0);
-    let Statement::Select(query) = parsed.statement else { panic!("not a SELECT: {select}") };
-    let query = engine.standard_query(&query).map_err(|error| error.message)?;
-    Ok(query.expect("a one-time query"))
-}
 
 /// Returns the first column of a query that has no sources.
 fn first_column(select: &str) -> Vec<i64> {
@@ -71,10 +63,13 @@ fn pull_query_with_a_disabled_limit_clause_is_rejected() {
     const SETTING: &str = "ksql.query.pull.limit.clause.enabled";
     let mut engine = engine();
     engine.settings.insert(SETTING.to_owned(), "false".to_owned());
-    for select in ["SELECT * FROM clicks LIMIT 1;", "SELECT * FROM users LIMIT 1;"] {
-        assert!(start(&engine, select).is_err_and(|error| error.contains(SETTING)), "{select}");
+    run(&mut engine, "CREATE TABLE copy AS SELECT * FROM users;");
+    for select in ["SELECT * FROM clicks LIMIT 1;", "SELECT * FROM copy LIMIT 1;"] {
+        let planned = plan_select(&engine, select, Language::Ksqldb);
+        assert!(planned.is_err_and(|error| error.message.contains(SETTING)), "{select}");
     }
-    assert!(start(&engine, "SELECT * FROM clicks ORDER BY 1 LIMIT 1;").is_ok());
+    let sorted = "SELECT * FROM clicks ORDER BY 1 LIMIT 1;";
+    assert!(plan_select(&engine, sorted, Language::Ksqldb).is_ok());
 }
 
 #[test]

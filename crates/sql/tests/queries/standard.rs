@@ -1,4 +1,4 @@
-//! The columns, formats and records of a standard query's sink.
+//! The columns, formats and records of a stored standard query's sink.
 
 use ottla_sql::types::column_list;
 
@@ -40,7 +40,7 @@ fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
         ),
     ] {
         let mut engine = engine();
-        run(
+        run_stored(
             &mut engine,
             &format!(
                 "CREATE STREAM s (k STRING KEY, v INT) WITH (KAFKA_TOPIC='clicks', FORMAT='{format}'); CREATE {statement};"
@@ -81,9 +81,11 @@ fn invalid_sinks_are_rejected() {
             "INSERT INTO clicks SELECT * FROM (SELECT * FROM clicks) PARTITION BY user_id;",
             "Incompatible schema",
         ),
-        ("INSERT INTO clicks SELECT DISTINCT page FROM clicks;", "produces a table"),
+        ("INSERT INTO clicks SELECT DISTINCT page FROM clicks;", "Incompatible schema"),
     ] {
-        let (_, message) = rejection(statement);
+        let mut engine = engine();
+        let parsed = engine.parse(statement).expect(statement).remove(0);
+        let message = execute_stored(&mut engine, &parsed).map(drop).expect_err(statement).message;
         assert!(message.contains(expected), "{statement}: {message}");
     }
 }
@@ -92,7 +94,7 @@ fn invalid_sinks_are_rejected() {
 fn insert_matches_columns_by_name_and_fills_the_key() {
     let statements = "CREATE STREAM r (n BIGINT KEY, page STRING) WITH (KAFKA_TOPIC='r', FORMAT='JSON', PARTITIONS=1, TIMESTAMP='n');
         INSERT INTO r SELECT page, user_id AS n FROM clicks UNION ALL SELECT 'b', user_id + 1 FROM clicks;";
-    let query = run(&mut engine(), statements).expect("a query");
+    let query = run_stored(&mut engine(), statements).expect("a query");
     let mut written = output(&query, [test_record(&("clicks", b"a", r#"{"user_id":7}"#, 1))]);
     written.sort();
     let expected = [("r", &b"7"[..], r#"{"PAGE":"a"}"#, 7), ("r", b"8", r#"{"PAGE":"b"}"#, 8)];
@@ -104,7 +106,7 @@ fn closed_windows_can_be_inserted_into_a_stream() {
     let statements = "CREATE STREAM r (page STRING KEY, n BIGINT) WITH (KAFKA_TOPIC='r', VALUE_FORMAT='JSON', PARTITIONS=1);
         INSERT INTO r SELECT COUNT(*) AS n, page FROM TABLE(TUMBLE(TABLE clicks, DESCRIPTOR(ROWTIME), INTERVAL '1' SECOND))
         GROUP BY window_start, page, window_end;";
-    let query = run(&mut engine(), statements).expect("a query");
+    let query = run_stored(&mut engine(), statements).expect("a query");
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for time in [1, 999, 2000] {
         let record = (Some(Bytes::from("a")), Some(Bytes::from("{}")));
@@ -123,13 +125,13 @@ fn result_with_only_key_columns_is_readable_in_every_format() {
         let create = format!(
             "CREATE TABLE r WITH (VALUE_FORMAT='{format}') AS SELECT DISTINCT page FROM clicks;"
         );
-        let query = run(&mut engine, &create).expect("a query");
+        let query = run_stored(&mut engine, &create).expect("a query");
         let written = output(&query, [test_record(&("clicks", b"a", "{}", 1))]);
         for (name, from) in [("ksqldb", "r"), ("standard", "(SELECT * FROM r)")] {
             let copy = format!(
                 "CREATE TABLE {name} WITH (VALUE_FORMAT='JSON') AS SELECT page, 1 AS n FROM {from};"
             );
-            let copy = run(&mut engine, &copy).expect("a query");
+            let copy = run_stored(&mut engine, &copy).expect("a query");
             let copied =
                 output(&copy, written.iter().map(|record| ("R".to_owned(), record.clone())));
             assert_eq!(copied, [test_record(&("", b"a", r#"{"N":1}"#, 1)).1], "{format} {name}");
@@ -141,7 +143,9 @@ fn result_with_only_key_columns_is_readable_in_every_format() {
 fn result_with_only_key_columns_can_be_filtered() {
     let statements = "CREATE TABLE r AS SELECT DISTINCT page FROM clicks;
         CREATE TABLE f AS SELECT * FROM r WHERE page > 'a';";
-    assert_eq!(results(statements, &[("R", b"a", "{}", 1), ("R", b"b", "{}", 2)]), ["2 b {}"]);
+    let query = run_stored(&mut engine(), statements).expect("a query");
+    let inputs = [b"a", b"b"].map(|key| test_record(&("R", key, "{}", 1)));
+    assert_eq!(output(&query, inputs), [test_record(&("", b"b", "{}", 1)).1]);
 }
 
 #[test]
@@ -150,10 +154,10 @@ fn protobuf_key_distinguishes_null_from_zero() {
         let statement = format!(
             "CREATE TABLE r WITH (KEY_FORMAT='{format}') AS SELECT DISTINCT page, user_id FROM clicks;"
         );
-        let written = results(
-            &statement,
-            &[("clicks", b"a", "{}", 1), ("clicks", b"a", r#"{"user_id":0}"#, 1)],
-        );
+        let query = run_stored(&mut engine(), &statement).expect("a query");
+        let inputs =
+            ["{}", r#"{"user_id":0}"#].map(|value| test_record(&("clicks", b"a", value, 1)));
+        let written = output(&query, inputs);
         assert_ne!(written[0], written[1], "{format}");
     }
 }
@@ -175,10 +179,10 @@ fn value_is_read_back_unchanged_or_reported() {
         let create = format!(
             "CREATE STREAM r WITH (VALUE_FORMAT='{format}') AS SELECT page, {value} AS v FROM {from};"
         );
-        let query = run(&mut engine, &create).expect("a query");
+        let query = run_stored(&mut engine, &create).expect("a query");
         let written = output(&query, [test_record(&("clicks", b"a", "{}", 1))]);
         let copy = "CREATE STREAM c WITH (VALUE_FORMAT='JSON') AS SELECT * FROM r;";
-        let copy = run(&mut engine, copy).expect("a query");
+        let copy = run_stored(&mut engine, copy).expect("a query");
         let copied = output(&copy, [("R".to_owned(), written[0].clone())]);
         assert_eq!(copied[0].1, Some(format!(r#"{{"V":{expected}}}"#).into()), "{create}");
         assert_eq!(reported.lock().expect("not poisoned").len(), reports, "{create}");
@@ -193,7 +197,7 @@ fn existing_protobuf_sink_keeps_its_representation_and_reports_nulls() {
         let select = "SELECT page, user_id FROM";
         let statements =
             format!("{CREATE} {select} clicks; {start} {select} (SELECT * FROM clicks);");
-        let query = run(&mut engine, &statements).expect("a query");
+        let query = run_stored(&mut engine, &statements).expect("a query");
         assert_eq!(output(&query, [test_record(&("clicks", b"a", "{}", 1))]).len(), 1);
         let reported = reported.lock().expect("not poisoned");
         assert!(matches!(&reported[..], [only] if only.contains("`USER_ID` of R")), "{reported:?}");
@@ -207,10 +211,13 @@ fn protobuf_default_does_not_reinterpret_an_existing_topic() {
     let with = "WITH (KAFKA_TOPIC='old', VALUE_FORMAT='PROTOBUF_NOSR')";
     let create = format!("CREATE STREAM r {with} AS SELECT user_id FROM (SELECT * FROM clicks);");
     let parsed = engine.parse(&create).expect("valid syntax");
-    let error =
-        engine.execute(&parsed[0]).map(drop).expect_err("the representation is unknown").message;
+    let error = execute_stored(&mut engine, &parsed[0])
+        .map(drop)
+        .expect_err("the representation is unknown")
+        .message;
     assert!(error.contains("whether an absent field is NULL or zero"), "{error}");
-    run(&mut engine, &format!("CREATE STREAM d (user_id INT) {with}; {create}")).expect("a query");
+    run_stored(&mut engine, &format!("CREATE STREAM d (user_id INT) {with}; {create}"))
+        .expect("a query");
     assert_eq!(engine.catalog.sources["R"].format.value, engine.catalog.sources["D"].format.value);
 }
 
@@ -219,7 +226,7 @@ fn ksqldb_replacement_keeps_the_protobuf_representation() {
     let (mut engine, _) = reporting_engine();
     let create = "CREATE OR REPLACE STREAM r WITH (VALUE_FORMAT='PROTOBUF_NOSR') AS SELECT * FROM";
     let [before, after] = ["(SELECT * FROM clicks)", "clicks"].map(|from| {
-        run(&mut engine, &format!("{create} {from};")).expect("a query");
+        run_stored(&mut engine, &format!("{create} {from};")).expect("a query");
         engine.catalog.sources["R"].format.clone()
     });
     assert_eq!(before, after);
@@ -232,7 +239,7 @@ fn null_record_in_a_stream_is_reported() {
         let create = format!(
             "CREATE STREAM r WITH (VALUE_FORMAT='KAFKA') AS SELECT page, user_id FROM {from};"
         );
-        let query = run(&mut engine, &create).expect("a query");
+        let query = run_stored(&mut engine, &create).expect("a query");
         let inputs =
             [r#"{"user_id":1}"#, "{}"].map(|value| test_record(&("clicks", b"a", value, 1)));
         assert!(matches!(output(&query, inputs)[..], [(_, Some(_), _), (_, None, _)]));
@@ -244,7 +251,7 @@ fn null_record_in_a_stream_is_reported() {
 fn empty_delimited_key_neither_overwrites_nor_deletes_the_null_group() {
     let (mut engine, reported) = reporting_engine();
     let create = "CREATE TABLE r WITH (KEY_FORMAT='DELIMITED') AS SELECT DISTINCT id * 0 AS n, name FROM users;";
-    let query = run(&mut engine, create).expect("a query");
+    let query = run_stored(&mut engine, create).expect("a query");
     let inputs = [(0, "{}"), (1, r#"{"name":""}"#), (1, "")]
         .map(|(id, value)| test_record(&("users", &[id; 4], value, 1)));
     assert_eq!(output(&query, inputs), [test_record(&("", b"0,", "{}", 1)).1]);
@@ -257,7 +264,7 @@ fn unwritable_null_deletes_the_outdated_row() {
         let (mut engine, reported) = reporting_engine();
         let statement =
             format!("CREATE TABLE r WITH ({properties}) AS SELECT * FROM (SELECT * FROM users);");
-        let query = run(&mut engine, &statement).expect("a query");
+        let query = run_stored(&mut engine, &statement).expect("a query");
         let inputs =
             [r#"{"name":"a"}"#, "{}"].map(|value| test_record(&("users", &[0; 4], value, 1)));
         let written = output(&query, inputs);
@@ -277,8 +284,9 @@ fn skipped_row_reaches_neither_the_topic_nor_the_store() {
             }
             Arc::new(limits)
         }));
-        let query = run(&mut engine, "CREATE TABLE pages AS SELECT DISTINCT page FROM clicks;")
-            .expect("a query");
+        let query =
+            run_stored(&mut engine, "CREATE TABLE pages AS SELECT DISTINCT page FROM clicks;")
+                .expect("a query");
         let mut driver =
             TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
         for key in [Some(Bytes::from("x".repeat(400))), None, Some(Bytes::from("a"))] {
@@ -293,21 +301,6 @@ fn skipped_row_reaches_neither_the_topic_nor_the_store() {
             "{limited}"
         );
         assert_eq!(reported.lock().expect("not poisoned").len(), 2, "{reported:?}");
-    }
-}
-
-#[test]
-fn explain_names_the_kind_of_every_select() {
-    let engine = engine();
-    for (select, kind) in [
-        ("SELECT * FROM clicks EMIT CHANGES;", "ksqlDB"),
-        ("SELECT * FROM clicks;", "standard"),
-        ("SELECT DISTINCT page FROM clicks EMIT CHANGES;", "standard"),
-        ("SELECT COUNT(*) FROM users;", "standard"),
-        ("SELECT 1;", "standard"),
-    ] {
-        let plan = engine.explain(&engine.parse(select).expect(select)[0]).expect(select).plan;
-        assert!(plan.starts_with(&format!("Kind: {kind} query\n")), "{plan}");
     }
 }
 

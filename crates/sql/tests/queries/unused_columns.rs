@@ -23,9 +23,7 @@ fn rows(format: &str, value: &[u8], validates_unused: bool) -> [usize; 3] {
         persistent("CREATE TABLE b AS SELECT k, COUNT(`straße`) AS n FROM s GROUP BY k;");
 
     let parsed = engine.parse("SELECT `straße` FROM s EMIT CHANGES;").expect("valid").remove(0);
-    let ottla_sql::parser::syntax::Statement::Select(select) = &parsed.statement else {
-        panic!("not a query")
-    };
+    let Statement::Select(select) = &parsed.statement else { panic!("not a query") };
     let (sender, received) = std::sync::mpsc::channel();
     let receiver = Arc::new(move |row| sender.send(row).expect("a receiver"));
     let push = engine.client_query(select, receiver).expect("a push query");

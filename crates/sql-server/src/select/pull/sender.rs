@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use ottla_sql::SqlState;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::error::SERVER_ERROR;
 use crate::select::ResultItem;
 use crate::select::table::RowBatch;
 use crate::select::warnings::{Warning, WarningCollector};
@@ -99,7 +99,7 @@ impl ResultSender {
         match (self.started.take(), outcome) {
             (Some(started), outcome) => drop(started.send(outcome)),
             (None, Err(error)) => {
-                drop(self.rows.send(vec![ResultItem::Error(SERVER_ERROR, error)]).await)
+                drop(self.rows.send(vec![ResultItem::failure(SqlState::SystemError, error)]).await)
             }
             (None, Ok(())) => {}
         }

@@ -17,6 +17,7 @@ use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
+use crate::select::missing_topic;
 use crate::select::{consumer_config, partitions_of};
 use crate::server::Server;
 
@@ -94,8 +95,7 @@ impl Inputs {
     ) -> Result<BTreeMap<TopicPartition, i64>, ApiError> {
         let partitions = partitions_of(self.consumer.cluster(), &topic.name).await?;
         if partitions.is_empty() {
-            let message = format!("Topic '{}' does not exist.", topic.name);
-            return Err(ApiError::new(BAD_REQUEST, message));
+            return Err(missing_topic(&topic.name));
         }
         if let Some(found) = self.cluster().metadata().topic(&topic.name) {
             self.topic_ids.insert(Arc::from(topic.name.as_str()), found.topic_id);

@@ -27,9 +27,10 @@ use ottla_streams::{StreamsConfig, to_input_record};
 use tokio::time::Instant;
 
 use super::compaction::is_intact;
-use crate::error::{ApiError, BAD_REQUEST};
+use crate::error::ApiError;
 use crate::json::{number, object, text};
 use crate::limits::may_be_compacted;
+use crate::select::missing_topic;
 use crate::select::{consumer_config, partitions_of};
 use crate::server::Server;
 
@@ -105,7 +106,7 @@ impl Scan {
         for InputTopic { name, .. } in inputs {
             let found = partitions_of(consumer.cluster(), name).await?;
             if found.is_empty() {
-                return Err(ApiError::new(BAD_REQUEST, format!("Topic '{name}' does not exist.")));
+                return Err(missing_topic(name));
             }
             partitions.extend(found);
         }

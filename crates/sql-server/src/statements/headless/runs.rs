@@ -11,7 +11,7 @@ use ottla_sql::Engine;
 use ottla_sql::engine::{QueryChoices, QueryPlan, StatementPlan};
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command;
-use ottla_sql::parser::syntax::Statement;
+use ottla_sql::parser::syntax::{Parsed, Statement};
 
 use super::memory::Memory;
 use crate::error::ApiError;
@@ -28,6 +28,17 @@ pub(in crate::statements) enum EarlierRun {
     Never,
     With(QueryChoices),
     EarlierRelease,
+}
+
+impl EarlierRun {
+    /// Prepares an engine to plan the statement. This may block on the schema registry.
+    pub fn prepare(self, engine: &mut Engine, statement: &Parsed) {
+        match self {
+            Self::Never => engine.set_headless(None),
+            Self::With(choices) => engine.set_headless(Some(choices)),
+            Self::EarlierRelease => engine.select_version_by_topics(statement),
+        }
+    }
 }
 
 /// What the service had run when this server started.

@@ -2,10 +2,10 @@
 
 use super::scope::{Scope, check_scalar};
 use super::{Binder, Computed, one_time_only};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
 use crate::rules::Rules;
-use crate::standard::constructs::STANDARD_AGGREGATES;
+use crate::standard::STANDARD_AGGREGATES;
 use crate::standard::expressions::{columns_of, integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;
@@ -79,7 +79,7 @@ impl Binder<'_> {
                              use it in an aggregate function.",
                             self.graph.name(*column)
                         );
-                        Err(error_at(location, message))
+                        Err(error_at(location, message).with_state(SqlState::GroupingError))
                     }
                     _ => Ok(None),
                 }

@@ -136,14 +136,13 @@ impl Binder<'_> {
                 let hint = format!("{} can read only the WITH queries before it.", named.name);
                 return super::unsupported(named.location, "A recursive WITH query", &hint);
             }
-            let mut selection =
-                self.query(&named.query, Level::Subquery).map_err(|mut error| {
-                    if named.is_view {
-                        error.message =
-                            format!("In the definition of view {}: {error}", named.name);
-                    }
+            let mut selection = self.query(&named.query, Level::Subquery).map_err(|error| {
+                if named.is_view {
+                    error.context(&format!("In the definition of view {}: ", named.name))
+                } else {
                     error
-                })?;
+                }
+            })?;
             selection.rename(&named.columns, named.location)?;
             self.named.push((named.name.clone(), selection));
         }

@@ -11,7 +11,7 @@ use super::scope::Scope;
 use super::subquery::as_test;
 use super::{Binder, Computed, Level};
 use crate::datum::Datum;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::functions::SINGLE_VALUE;
 use crate::parser::syntax::{
     AggregateExpr, Comparison, Expr, JoinType, Location, Subquery, SubqueryKind,
@@ -196,7 +196,8 @@ impl Binder<'_> {
         Err(error_at(
             subquery.location,
             format!("The subquery reads {name}, which is not part of GROUP BY."),
-        ))
+        )
+        .with_state(SqlState::GroupingError))
     }
 
     /// Returns `value operator ANY (rows)`. Without a match, it is NULL if a comparison was NULL.

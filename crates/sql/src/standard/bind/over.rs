@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 use crate::expression::cast::convert;
 use crate::functions::signature::{widens, wider};
 use crate::parser::syntax::{AggregateExpr, Expr, Frame, Location, OrderItem, Over, WindowFrame};
-use crate::standard::constructs::STANDARD_AGGREGATES;
+use crate::standard::STANDARD_AGGREGATES;
 use crate::standard::expressions::{integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;

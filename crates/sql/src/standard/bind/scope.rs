@@ -5,7 +5,7 @@ use ottla_java::similar::nearest;
 use super::analytic::WINDOW_FUNCTIONS;
 use super::items::Item;
 use super::{Binder, one_time_only};
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::parser::syntax::{AggregateExpr, Comparison, Expr, Location, SubqueryKind};
 use crate::parser::{COPIED_TERMS_MAX, Names};
 use crate::stack::ensure_stack;
@@ -97,7 +97,8 @@ impl Scope<'_> {
         Err(error_at(
             location,
             format!("Column '{name}' is ambiguous. Could be {}.", names.join(" or ")),
-        ))
+        )
+        .with_state(SqlState::AmbiguousColumn))
     }
 
     /// Returns the index of the `SELECT` item that a position or an unqualified name refers to.
@@ -126,30 +127,26 @@ impl Scope<'_> {
             return Err(error_at(
                 *location,
                 format!("{clause} column '{name}' is ambiguous. Use its position."),
-            ));
+            )
+            .with_state(SqlState::AmbiguousColumn));
         }
         Ok(Some(index))
     }
 
     fn unresolved(&self, source: Option<&str>, name: &str, location: Location) -> Error {
         let names = self.fields.iter().map(|field| &field.name[..]).filter(|other| *other != name);
-        let hint = match source {
-            Some(source) if !self.fields.iter().any(|field| field.source == source) => {
-                format!("\n'{source}' is not a valid stream/table name or alias.")
-            }
-            _ if name == "WINDOW_TIME" => {
-                "\nUse window_end, which is a time column and 1 ms later than Flink's window_time."
-                    .to_owned()
-            }
-            _ => nearest(name, names)
-                .map(|name| format!("\nDid you mean {name}?"))
-                .unwrap_or_default(),
-        };
         let prefix = source.map(|source| format!("{source}.")).unwrap_or_default();
-        error_at(
-            location,
-            format!("{} column '{prefix}{name}' cannot be resolved.{hint}", self.clause),
-        )
+        let message = format!("{} column '{prefix}{name}' cannot be resolved.", self.clause);
+        let error = error_at(location, message).with_state(SqlState::UndefinedColumn);
+        match source {
+            Some(source) if !self.fields.iter().any(|field| field.source == source) => {
+                error.with_hint(format!("'{source}' is not a valid stream/table name or alias."))
+            }
+            _ if name == "WINDOW_TIME" => error.with_hint(
+                "Use window_end, which is a time column and 1 ms later than Flink's window_time.",
+            ),
+            _ => error.with_suggestion(nearest(name, names)),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use super::scope::{Field, Scope, check_scalar};
 use super::{Binder, Computed, Level, Selection};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::Datum;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{Comparison, Emit, Expr, Location, Query};
 use crate::standard::expressions::{compare_with, is_same};
 use crate::standard::graph::{ColumnId, Relation, RelationId, Role, Step, TableFunction};
@@ -67,7 +67,8 @@ impl Binder<'_> {
             return Err(error_at(
                 location,
                 format!("{clause} requires GROUP BY or an aggregate function."),
-            ));
+            )
+            .with_state(SqlState::GroupingError));
         }
         if let Some(having) = having {
             check_scalar(&having, "HAVING")?;
@@ -127,18 +128,10 @@ impl Binder<'_> {
         if let Some(item) = query.order_by.first().filter(|_| is_streaming) {
             return unsupported(item.location, "ORDER BY in a continuous query", TOP_N);
         }
-        let changes_key = query.distinct
-            || query.expressions().any(|value| value.any(&|part| matches!(part, Expr::Over(_))));
         let (construct, hint) = match query {
             Query { limit: Some(..0), .. } => ("A negative LIMIT", "Use 0 or more."),
             Query { limit: Some(_), .. } if self.graph.form == QueryForm::Final => {
                 ("LIMIT with EMIT FINAL", TOP_N)
-            }
-            Query { limit: Some(_), .. } if self.graph.is_persistent_ksqldb() => {
-                ("LIMIT in a persistent query", TOP_N)
-            }
-            Query { limit: Some(_), .. } if is_streaming && is_nested => {
-                ("LIMIT in a subquery of a continuous query", TOP_N)
             }
             Query { offset: Some(_), limit: None, .. } if is_view => (
                 "OFFSET without LIMIT in a view",
@@ -158,16 +151,8 @@ impl Binder<'_> {
                 ("EMIT in a subquery", MOVE)
             }
             Query { emit: Some(Emit::Final), window: None, .. } if !is_view => {
-                ("EMIT FINAL without a WINDOW clause", "Use EMIT CHANGES.")
+                ("EMIT FINAL without a WINDOW clause", "Remove it.")
             }
-            Query { window: Some(_), .. } if is_streaming && (is_nested || changes_key) => (
-                if is_nested {
-                    "WINDOW in a subquery"
-                } else {
-                    "WINDOW with DISTINCT, ROW_NUMBER or OVER"
-                },
-                "Create the windowed table in a statement of its own, and read that table.",
-            ),
             _ => return Ok(()),
         };
         unsupported(query.location, construct, hint)

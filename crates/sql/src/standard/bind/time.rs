@@ -12,9 +12,11 @@ use crate::standard::graph::{ColumnId, Role, Step};
 use crate::standard::keys::without_duplicates;
 use crate::standard::plan::{TimeColumn, Windows};
 use crate::standard::time_bounds::difference;
-use crate::standard::{WINDOWS_PER_ROW_MAX, unsupported};
+use crate::standard::unsupported;
 use crate::types::SqlType;
 
+/// Limits the state that one row creates in a persistent query, which has no memory limit.
+const WINDOWS_PER_ROW_MAX: i64 = 10_000;
 /// The columns that a window function adds. They replace input columns with the same names.
 const BOUND_NAMES: [&str; 2] = ["WINDOW_START", "WINDOW_END"];
 

@@ -20,7 +20,7 @@ fn expand(text: &str) -> String {
 }
 
 /// Checks the filters and the stateful operations. `@` precedes the lags of their time columns.
-fn check_operations(mode: QueryMode, cases: &str) {
+fn check_operations(mode: Mode, cases: &str) {
     let describe = |node: &Node| {
         Some(match &node.operation {
             Operation::Filter(_) => "filter".to_owned(),
@@ -54,7 +54,7 @@ fn check_operations(mode: QueryMode, cases: &str) {
 #[test]
 fn time_bounds_are_found_in_any_form() {
     check_operations(
-        Push,
+        STORED,
         "SELECT v FROM s FULL JOIN e ON $NEAR => [0,1000]@0,0
          SELECT v FROM e JOIN s ON $NEAR => [-1000,0]@0,0
          SELECT v FROM s JOIN e ON s.k = e.k AND s.ROWTIME < t WHERE e.ROWTIME - $SECOND < s.ROWTIME => [1,999]@0,0
@@ -68,19 +68,19 @@ fn time_bounds_are_found_in_any_form() {
          SELECT l.n FROM $COUNTS l JOIN $COUNTS r ON $SAME => windows@0 windows@0 [0,0]@-1,-1",
     );
     check_operations(
-        OneTime,
+        ONE_TIME,
         "SELECT v FROM s LEFT JOIN e ON $NEAR => [0,1000]@0,0
          SELECT v FROM s JOIN e ON s.k = e.k AND t > s.ROWTIME => join
          SELECT COUNT(*) FROM $TUMBLE LEFT JOIN s ON s.k = e.k $GROUP => assign@0 join group",
     );
     let text = "SELECT v FROM s JOIN e WITHIN 1 DAY GRACE PERIOD 2 SECONDS ON s.k = e.k";
-    assert_eq!(plan(text, Push).expect(text).join_grace_ms, Some(2000));
+    assert_eq!(plan(text, STORED).expect(text).join_grace_ms, Some(2000));
 }
 
 #[test]
 fn lags_cover_the_rows_that_earlier_operations_hold() {
     check_operations(
-        Push,
+        STORED,
         "SELECT SUM(v) OVER (ORDER BY s.ROWTIME) FROM s LEFT JOIN e ON $NEAR => [0,1000]@0,0 over@1000
          SELECT SUM(v) OVER (ORDER BY t) FROM s JOIN e ON $NEAR JOIN b ON id = v => [0,1000]@0,0 lookup over@0
          SELECT SUM(v) OVER (ORDER BY t) FROM e JOIN s ON $NEAR JOIN (SELECT t u FROM e) ON u = s.ROWTIME + $SECOND => [-1000,0]@0,0 [1000,1000]@1000,0 over@1000
@@ -98,7 +98,7 @@ fn lags_cover_the_rows_that_earlier_operations_hold() {
 #[test]
 fn aggregate_assigns_windows_only_if_nothing_else_depends_on_them() {
     check_operations(
-        Push,
+        STORED,
         "SELECT SUM(x + 1) FROM $TUMBLE WHERE x > 1 $GROUP, x % 2 => filter windows@0
          SELECT SUM(y) FROM (SELECT *, x + 1 y FROM $TUMBLE) $GROUP => windows@0
          SELECT COUNT(*) FROM $TUMBLE WHERE t > window_start $GROUP => assign@0 filter bounds@-1
@@ -118,7 +118,7 @@ fn keys_depend_on_the_kind_that_is_created() {
         let query = query(&expand(text)).expect(text);
         let mut results = [SourceKind::Stream, SourceKind::Table]
             .map(|kind| {
-                with_planner(|planner| plan_persistent(&query, planner, kind))
+                with_planner(|planner| plan_stored(&query, planner, kind))
                     .map_or("rejected".to_owned(), |plan| describe_result(&plan))
             })
             .to_vec();
@@ -152,7 +152,7 @@ fn invalid_arithmetic_with_an_interval_names_the_types() {
     check(
         "SELECT $SECOND - t FROM e => types. INTERVAL TIMESTAMP
          SELECT x + $SECOND FROM e => types. INTEGER INTERVAL",
-        |text| plan(&expand(text), Persistent).err().expect(text).message,
+        |text| plan(&expand(text), STORED).err().expect(text).message,
         |message, expected| message.ends_with(expected),
     );
 }
@@ -191,7 +191,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT x FROM s WHERE x NOT IN (SELECT b.id FROM a LEFT JOIN b ON a.x = b.id) => NOT IN
          SELECT x FROM s WHERE EXISTS (SELECT 1 FROM a WHERE x = v) => 1:23: EXISTS without an equality
          SELECT x FROM s WHERE EXISTS (SELECT MAX(v) FROM a WHERE x = s.x) => MAX in a correlated",
-        |text| plan(&expand(text), Persistent).err().expect(text).message,
+        |text| plan(&expand(text), STORED).err().expect(text).message,
         |message, expected| message.starts_with("line 1:") && message.contains(expected),
     );
 }

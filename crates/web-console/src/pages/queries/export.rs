@@ -21,6 +21,7 @@ use ottla_rows::{Format, RowWriter};
 use ottla_sql_language::parser::request::Command;
 use ottla_sql_language::parser::syntax::Statement;
 use ottla_sql_language::parser::{parse_script, statement_ranges};
+use ottla_sql_language::rules::Language;
 use ottla_sql_language::types::column_names;
 use serde_json::json;
 
@@ -135,8 +136,9 @@ pub(super) async fn submit(
         "streamsProperties": settings.properties,
         "sessionVariables": settings.variables,
     });
+    let path = format!("/query?{}", Language::Postgresql.url_parameter());
     let response =
-        service.open("/query", &request).await.map_err(|error| causes.hide_in_error(error))?;
+        service.open(&path, &request).await.map_err(|error| causes.hide_in_error(error))?;
     let headers = [
         (CONTENT_TYPE, kind.media_type.to_owned()),
         (CONTENT_DISPOSITION, format!("attachment; filename=\"{}\"", kind.file_name)),

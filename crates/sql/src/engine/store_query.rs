@@ -1,0 +1,228 @@
+//! Queries that read a table's current rows from the state store of its running query.
+//!
+//! Both planners end here if a query only filters and projects such a table.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Engine, Materialization, ViewStores};
+use crate::catalog::{Source, ViewKey, WINDOW_COLUMNS, is_reserved};
+use crate::datum::{Datum, Row};
+use crate::expression::{Scope, TypedExpr};
+use crate::parser::syntax::{Comparison, Expr, Query};
+use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
+use crate::rules::Language;
+use crate::standard::{Operation, Plan, Scan};
+use crate::types::Column;
+
+/// Maximum number of key lookups. A query with more keys scans the table instead.
+const LOOKUPS_MAX: usize = 1000;
+
+/// A query for the current rows of a table.
+pub struct PullQuery {
+    /// The table to read.
+    pub source: Arc<Source>,
+    /// ID of the query that materializes the table.
+    pub query: String,
+    /// State store that holds the table.
+    pub materialization: Materialization,
+    /// Result columns.
+    pub columns: Vec<Column>,
+    /// Keys to look up, or `None` to scan the table.
+    pub keys: Option<Vec<Row>>,
+    /// Maximum number of rows to return.
+    pub limit: Option<usize>,
+    /// Receives the errors of expressions, without a query ID.
+    pub reporter: Option<ErrorReporter>,
+    /// The first step reads the columns of [`Source::row_columns`].
+    pub(super) steps: Vec<RowStep>,
+    location: LocationColumns,
+}
+
+pub(super) enum RowStep {
+    Filter(TypedExpr),
+    Project(Vec<TypedExpr>),
+}
+
+impl PullQuery {
+    /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
+    /// clause.
+    pub fn result_row(&self, stored: &Row) -> Option<Row> {
+        let report = |message: &str| {
+            if let Some(reporter) = &self.reporter {
+                let location = self.location.read(&stored[..]);
+                reporter(ProcessingError::new("", message.to_owned(), location, None));
+            }
+        };
+        let evaluate = |expression: &TypedExpr, row: &Row| {
+            let held_bytes = Cell::new(0);
+            let scope =
+                Scope { on_error: Some(&report), ..Scope::new(row[..].into(), &held_bytes) };
+            (expression.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default()
+        };
+        let mut projected = None;
+        for step in &self.steps {
+            let row = projected.as_ref().unwrap_or(stored);
+            match step {
+                RowStep::Filter(condition) if evaluate(condition, row) == Datum::Boolean(true) => {}
+                RowStep::Filter(_) => return None,
+                RowStep::Project(values) => {
+                    projected = Some(values.iter().map(|value| evaluate(value, row)).collect());
+                }
+            }
+        }
+        Some(projected.expect("every plan has a projection"))
+    }
+}
+
+impl Engine {
+    /// Returns a scan of a table's store without steps and columns, if a running query has one.
+    pub(super) fn scan_store(&self, source: &Arc<Source>) -> Option<PullQuery> {
+        let (id, running) = self.running.get_key_value(source.query.as_ref()?)?;
+        Some(PullQuery {
+            source: Arc::clone(source),
+            query: id.clone(),
+            materialization: running.materialization.clone()?,
+            columns: Vec::new(),
+            keys: None,
+            limit: None,
+            reporter: None,
+            steps: Vec::new(),
+            location: LocationColumns::new(&source.row_columns()),
+        })
+    }
+
+    /// Runs a one-time plan on a store, if that can answer it. A view's store serves only lookups.
+    pub(super) fn read_from_store(
+        &self,
+        query: &Query,
+        plan: &Plan,
+        views: ViewStores,
+    ) -> Option<PullQuery> {
+        let (first, rest) = plan.nodes.split_first().filter(|_| query.has_pull_syntax())?;
+        let Operation::Scan(scan) = &first.operation else { return None };
+        let source = &scan.source;
+        let mut pull = self.scan_store(source)?;
+        let filter = query.filter.as_ref();
+        pull.keys =
+            filter.and_then(|filter| self.lookup_keys(source, filter, Language::Postgresql));
+        let is_lookup = pull.keys.is_some() && views == ViewStores::Complete;
+        let is_stored = match &source.view {
+            Some(view) => is_lookup && view.key == ViewKey::Columns && self.view_stores(scan),
+            None => source.is_read_only || !reads_pseudocolumn(scan, &["ROWTIME"]),
+        };
+        if !is_stored {
+            return None;
+        }
+        let scanned = scan.columns.iter().zip(&first.columns);
+        let scanned = scanned.map(|(index, (_, kind))| TypedExpr::column(kind.clone(), *index));
+        pull.steps.push(RowStep::Project(scanned.collect()));
+        for node in rest {
+            pull.steps.push(match &node.operation {
+                Operation::Filter(condition) => RowStep::Filter(condition.typed.clone()),
+                Operation::Project(values) => {
+                    RowStep::Project(values.iter().map(|value| value.typed.clone()).collect())
+                }
+                _ => return None,
+            });
+        }
+        let columns = plan.result().columns.iter();
+        pull.columns = columns.map(|(name, kind)| Column::value(name, kind.clone())).collect();
+        pull.limit = plan.limit;
+        Some(pull)
+    }
+
+    /// Returns true if a view's store has the same rows for a scan as its topic, under keys that a
+    /// condition can name.
+    fn view_stores(&self, scan: &Scan) -> bool {
+        let view = &scan.source;
+        view.key().all(|key| view.value().any(|column| column.name == key.name))
+            && !reads_pseudocolumn(scan, &[])
+            // The store keeps the rows that the topic's retention has removed.
+            && !self.declared_retention_ms.contains_key(&view.name)
+    }
+
+    /// Returns the complete keys that a condition selects, or `None` if other rows may also match.
+    pub(super) fn lookup_keys(
+        &self,
+        source: &Source,
+        filter: &Expr,
+        language: Language,
+    ) -> Option<Vec<Row>> {
+        let keys: Vec<_> = source.key().collect();
+        let planner = self.finite_planner(language);
+        let constant = |expression: &Expr, key: &Column| {
+            let typed = planner.compiler(&[]).compile_as(expression, &key.kind).ok()?;
+            typed.evaluate(&[]).ok()
+        };
+        let mut rows: Vec<Row> = Vec::new();
+        for mut found in constraints(&keys, filter, &constant)? {
+            let row = (0..keys.len()).map(|index| found.remove(&index)).collect::<Option<_>>()?;
+            if !rows.contains(&row) {
+                rows.push(row);
+            }
+        }
+        Some(rows)
+    }
+}
+
+/// Returns true if a scan reads a property of the record that is not among the `stored` ones.
+fn reads_pseudocolumn(scan: &Scan, stored: &[&str]) -> bool {
+    let columns = scan.source.row_columns();
+    let mut names = scan.columns.iter().map(|index| &columns[*index].0[..]);
+    names
+        .any(|name| is_reserved(name) && !WINDOW_COLUMNS.contains(&name) && !stored.contains(&name))
+}
+
+/// Returns the key column values that a condition requires, with one map per disjunct, or `None` if
+/// any key may match. `constant` evaluates an expression without columns as a value of a key column.
+fn constraints(
+    keys: &[&Column],
+    filter: &Expr,
+    constant: &dyn Fn(&Expr, &Column) -> Option<Datum>,
+) -> Option<Vec<Constraint>> {
+    let equal = |column: &Expr, value: &Expr| {
+        let Expr::Column(_, name, _) = column else { return None };
+        let index = keys.iter().position(|key| key.name == *name).filter(|_| !has_column(value))?;
+        Some(Constraint::from([(index, constant(value, keys[index])?)]))
+    };
+    let found = match filter {
+        Expr::And(left, right) => {
+            match (constraints(keys, left, constant), constraints(keys, right, constant)) {
+                (Some(left), Some(right)) if left.len() * right.len() <= LOOKUPS_MAX => {
+                    let pairs = left.iter().flat_map(|one| right.iter().map(move |two| (one, two)));
+                    pairs.filter_map(|(one, two)| merge_constraints(one, two)).collect()
+                }
+                (left, right) => left.or(right)?,
+            }
+        }
+        Expr::Or(left, right) => {
+            [constraints(keys, left, constant)?, constraints(keys, right, constant)?].concat()
+        }
+        Expr::Compare(Comparison::Equal, left, right) => {
+            vec![equal(left, right).or_else(|| equal(right, left))?]
+        }
+        Expr::In(column, items) => {
+            items.iter().map(|item| equal(column, item)).collect::<Option<_>>()?
+        }
+        _ => return None,
+    };
+    (found.len() <= LOOKUPS_MAX).then_some(found)
+}
+
+/// Required values for a subset of the key columns, by column index.
+type Constraint = BTreeMap<usize, Datum>;
+
+fn merge_constraints(left: &Constraint, right: &Constraint) -> Option<Constraint> {
+    let is_compatible =
+        |(index, value): (&usize, &Datum)| left.get(index).is_none_or(|own| own == value);
+    right
+        .iter()
+        .all(is_compatible)
+        .then(|| left.iter().chain(right).map(|(index, value)| (*index, value.clone())).collect())
+}
+
+pub(super) fn has_column(expression: &Expr) -> bool {
+    expression.any(&|part| matches!(part, Expr::Column(..)))
+}
