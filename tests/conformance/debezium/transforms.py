@@ -103,6 +103,9 @@ def draw_outbox(settings: Settings, prefix: str) -> None:
         "table.op.invalid.behavior": ["error", "warn"],
     }
     settings.draw("transforms.outbox.", options)
+    # By default, Debezium omits nulls and empty arrays.
+    for name in ("null", "empty.array"):
+        settings.both.setdefault(f"transforms.outbox.table.json.payload.{name}.behavior", "ignore")
 
 
 def changes(random: Random, first: int) -> list[str]:
