@@ -8,7 +8,7 @@ async fn every_kind_of_select_reports_unreadable_records_and_failed_expressions(
     let stream = "CREATE STREAM s (k STRING KEY, id INT, total DOUBLE) \
                   WITH (KAFKA_TOPIC='s', VALUE_FORMAT='DELIMITED', PARTITIONS=1);";
     sql.execute(stream).await.expect("creation succeeds");
-    let values = ["1,5.5", "2;7.5", "3,n/a", "4,1.5"];
+    let values = ["1,5.5", "2;7.5", "n/a,3.5", "4,1.5"];
     sql.produce(values.map(|value| record("s", 0, START_MS, value, value)).into())
         .await
         .expect("the write succeeds");
