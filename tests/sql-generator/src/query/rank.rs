@@ -11,7 +11,12 @@ use crate::value::Type;
 
 impl Generator<'_> {
     pub(super) fn rank(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
-        let input = self.joined_inputs(depth, self.any_shape())?;
+        // Only the rows of a source have an order that can decide ties.
+        let input = if self.allows_streams && self.rng.one_in(3) {
+            self.single_input(0, Shape::Stream)?
+        } else {
+            self.joined_inputs(depth, self.any_shape())?
+        };
         let input = self.filter_or_test(depth, input)?;
         let input = self.choose_columns(input, Shape::KeyedTable);
         let table_key = input.key.clone().filter(|_| input.kind == Kind::Table);
@@ -72,7 +77,8 @@ impl Generator<'_> {
         // Ties go to the earlier row, which is only defined within one partition.
         let is_sequence = input.kind == Kind::Stream
             && input.source.is_some_and(|index| self.sources[index].partitions == 1);
-        if is_sequence && self.sometimes_uses(2, Construct::RankWithTies) {
+        if is_sequence {
+            self.uses(Construct::RankWithTies);
             tie_breaker = either("", &format!(", {}.ROWTIME", input.alias));
         } else {
             let mut identity = table_key.unwrap_or_else(|| (0..width).collect());

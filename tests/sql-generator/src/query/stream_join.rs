@@ -21,7 +21,7 @@ pub(super) struct TimeBounds {
 impl Generator<'_> {
     pub(super) fn interval_join(&mut self, depth: u32, left: Relation) -> Option<Relation> {
         let left_time = self.joined_time(&left)?;
-        let (kind, mut right, right_time) = if self.sometimes_uses(10, Construct::WindowEndBound) {
+        let (kind, mut right, right_time) = if self.sometimes_uses(4, Construct::WindowEndBound) {
             let right = self.window_input(depth)?;
             let end = right.columns[right.window_bounds()?[1]].text.clone();
             (InnerJoin, right, end)

@@ -94,9 +94,11 @@ impl Servers {
     }
 }
 
-/// Returns the body of a request with generated statements.
+/// Returns the body of a request with generated statements. Without the language, a simple `SELECT`
+/// from a stream would be a pull query, with ksqlDB's rules.
 pub fn request(statements: &str, settings: &[(&str, String)]) -> Value {
-    let settings: Map<_, _> =
+    let mut settings: Map<_, _> =
         settings.iter().map(|(name, value)| ((*name).to_owned(), json!(value))).collect();
+    settings.insert("ottla.sql.language".to_owned(), json!("postgresql"));
     json!({ "ksql": statements, "streamsProperties": settings })
 }
