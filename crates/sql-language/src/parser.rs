@@ -118,7 +118,7 @@ mod tests {
     use super::{parse, substitute};
 
     fn parse_error(text: &str) -> String {
-        parse(text, &mut HashMap::new()).expect_err(text).message
+        parse(text, &mut HashMap::new()).expect_err(text).to_string()
     }
 
     #[test]

@@ -241,6 +241,8 @@ fn listener_sends_the_sqlstate_and_the_hint() {
     let server = &deployment.servers[0];
     for (statement, code, hint) in [
         ("SELECT * FROM viewd;", "42P01", Some("Did you mean VIEWED?")),
+        ("DESCRIBE viewd;", "42P01", Some("Did you mean VIEWED?")),
+        ("SELECT k FROM s WHERE k IN ('x');", "22P02", None),
         ("SELECT nothing FROM s;", "42703", None),
         // Names that look like the text of other errors.
         (r#"SELECT "is not supported" FROM s;"#, "42703", None),

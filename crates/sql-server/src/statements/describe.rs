@@ -42,11 +42,9 @@ pub(super) async fn source(
             return Ok(topic);
         }
         let names = metastore.engine.catalog.sources.keys().map(String::as_str);
-        let hint = ottla_java::similar::nearest(name, names)
-            .map(|suggestion| format!("\nDid you mean {suggestion}?"))
-            .unwrap_or_default();
-        let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore{hint}");
-        return Err(ApiError::new(BAD_REQUEST, message));
+        let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
+        let error = ottla_sql::Error::new(message).with_state(SqlState::UndefinedTable);
+        return Err(error.with_suggestion(ottla_java::similar::nearest(name, names)).into());
     };
     let is_shown = |query: &QueryHandle| is_extended && writes_to(server, query, source);
     let remote = queries::for_statistics(server, session, is_shown).await;

@@ -57,7 +57,7 @@ fn queries_keep_their_inferred_columns_and_new_queries_see_new_fields() {
         start("second", "CREATE TABLE zips WITH (VALUE_FORMAT='JSON') AS SELECT id, zip FROM c;");
     send("orders", b"2");
     sql.wait_for("SELECT n, email, city FROM ksqldb;", r#"[2,"a@x","Graz"]"#);
-    sql.wait_for("SELECT * FROM viewed;", r#"2,"Ann","a@x","Graz"]"#);
+    sql.wait_for("SELECT * FROM viewed;", r#"[2,"k","Ann","a@x","Graz"]"#);
     sql.wait_for("SELECT zip FROM zips;", r#"["?"]"#);
     sql.stop();
     cluster.runtime.block_on(registry.stop());

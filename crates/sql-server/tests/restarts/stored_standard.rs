@@ -19,12 +19,15 @@ struct Service {
 }
 
 impl Service {
-    /// `queries` are the IDs of the queries whose groups the earlier release has left.
+    /// `queries` have state. Each has its ID and the hash with which the earlier release has named
+    /// its topics.
     fn new(partitions: i32, queries: &[&str]) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         let service = Self { cluster: Cluster::start(), directory };
         service.create_topic("s", partitions);
-        queries.iter().for_each(|id| service.commit(id, 0));
+        for query in queries {
+            service.create_topic(&format!("{APPLICATION}{query}-State-changelog"), partitions);
+        }
         service
     }
 
@@ -75,10 +78,10 @@ impl Service {
 #[test]
 fn queries_with_state_or_offsets_keep_running_and_a_new_one_is_refused() {
     let service = Service::new(1, &[]);
+    let changelog = format!("{APPLICATION}CTAS_R_0_plan_8647dc68d7f4ac1b-State-changelog");
+    service.create_topic(&changelog, 3);
     service.insert(&[(1, 10), (2, 20)]);
     service.commit("CSAS_NESTED_1", 1);
-    service
-        .create_topic(&format!("{APPLICATION}CTAS_R_0_plan_8647dc68d7f4ac1b-State-changelog"), 3);
     for topic in ["t", "u"] {
         service.create_topic(topic, 1);
         service.send(topic, 1, r#"{"V":7}"#.to_owned());
@@ -113,7 +116,7 @@ fn queries_with_state_or_offsets_keep_running_and_a_new_one_is_refused() {
 
 #[test]
 fn grace_period_of_a_window_leaves_earlier_steps_their_delay() {
-    let service = Service::new(1, &["CTAS_COUNTS_0"]);
+    let service = Service::new(1, &["CTAS_COUNTS_0_plan_0917c6b61054e103"]);
     let statements = format!(
         "SET 'ottla.sql.watermark.delay.ms'='500'; {STREAM}
          CREATE TABLE counts AS SELECT t / 1000 AS g, COUNT(*) AS n
@@ -131,7 +134,14 @@ fn grace_period_of_a_window_leaves_earlier_steps_their_delay() {
 
 #[test]
 fn every_server_finds_every_key_and_window() {
-    let service = Service::new(4, &["CTAS_AMOUNTS_0", "CTAS_SECONDS_1", "CTAS_VISITS_2"]);
+    let service = Service::new(
+        4,
+        &[
+            "CTAS_AMOUNTS_0_plan_ef24bc430f9ea3bd",
+            "CTAS_SECONDS_1_plan_ce181055024cfa64",
+            "CTAS_VISITS_2_plan_d987aab40d903532",
+        ],
+    );
     let statements = format!(
         "SET 'ottla.sql.watermark.idle.ms'='100'; {STREAM}
          CREATE TABLE amounts AS SELECT DISTINCT d FROM s;
@@ -169,7 +179,14 @@ fn every_server_finds_every_key_and_window() {
 
 #[test]
 fn windows_expire_only_from_a_table_that_was_created_with_a_retention() {
-    let service = Service::new(1, &["CTAS_EXPIRING_0", "CTAS_KEPT_1", "CTAS_OLD_2"]);
+    let service = Service::new(
+        1,
+        &[
+            "CTAS_EXPIRING_0_plan_0ac2e1a15b248d00",
+            "CTAS_KEPT_1_plan_0ac2e1a15b248d00",
+            "CTAS_OLD_2_plan_0ac2e1a15b248d00",
+        ],
+    );
     service.create_topic("old", 1);
     let windows = "AS SELECT window_start, window_end, SUM(k) AS total
         FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '1' SECOND)) GROUP BY 1, 2;";

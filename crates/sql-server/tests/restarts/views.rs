@@ -243,16 +243,19 @@ fn local_state_is_discarded_only_if_it_may_have_missed_tombstones() {
     std::fs::write(&marker, "").expect("the task has a directory");
 
     first.start();
-    wait_for_rows(&first, "SELECT total FROM totals;", "[10]");
+    // Only a new result shows that the task has opened its state.
+    first.run("INSERT INTO t VALUES (1, 15);");
+    wait_for_rows(&first, "SELECT total FROM totals;", "[15]");
     first.stop();
-    assert!(marker.exists(), "the changelog has not grown");
+    assert!(marker.exists(), "the changelog had not grown");
 
     let mut second = server(&cluster, "second", &settings);
     second.run("INSERT INTO t VALUES (1, 20);");
     wait_for_rows(&second, "SELECT total FROM totals;", "[20]");
     second.stop();
     first.start();
-    wait_for_rows(&first, "SELECT total FROM totals;", "[20]");
+    first.run("INSERT INTO t VALUES (2, 5);");
+    wait_for_rows(&first, "SELECT total FROM totals;", "[25]");
     first.stop();
     assert!(!marker.exists());
     cluster.stop();

@@ -70,7 +70,9 @@ impl Engine {
             {
                 refuse!(
                     "Query {id} has run with a different plan, and cannot use its state in the topic {topic}. \
-                     To start it with empty state, give the query another name in the queries file."
+                     To start it with empty state, give the query another name in the queries file. \
+                     The topics of its current plan start with {}",
+                    new.application_id
                 );
             }
         }

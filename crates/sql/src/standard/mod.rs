@@ -135,7 +135,12 @@ fn plan_bound(
 }
 
 fn error_at(location: Location, message: impl std::fmt::Display) -> Error {
-    Error::new(format!("line {}:{}: {message}", location.line, location.column))
+    with_location(location, Error::new(message.to_string()))
+}
+
+/// Prefixes an error's message with its location, and keeps its state and its hint.
+fn with_location(location: Location, error: Error) -> Error {
+    error.context(&format!("line {}:{}: ", location.line, location.column))
 }
 
 fn unsupported<T>(location: Location, construct: &str, hint: &str) -> Result<T> {

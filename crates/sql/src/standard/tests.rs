@@ -163,7 +163,7 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
     };
     check(
         "SELECT y FROM (SELECT x + 1 y, v * 2 z, k FROM s) WHERE k = 'a' => scan2 filter2 map1
-         SELECT SUM(x / 2), MAX(x / 2), SUM(x / 2.0) FROM s => scan1 map2 group3 map3
+         SELECT SUM(x / 2), MAX(x / 2), SUM(x / 2.0) FROM s => scan1 map2 group3 map4
          SELECT a.id, w FROM a JOIN b ON a.x = b.id WHERE w > 1 => scan2 scan2 filter2 join4 map2
          SELECT a.id, w FROM a LEFT JOIN b ON a.x = b.id WHERE w IS NULL => scan2 scan2 join4 filter4 map2
          SELECT a.id, w FROM a LEFT JOIN b ON a.x = b.id AND v > 1 AND w > 1 => scan3 scan2 filter2 join5 map2

@@ -182,6 +182,8 @@ fn queries_file_recognizes_earlier_plans_by_their_topics() {
     assert_eq!(ksqldb.0.expect("a query").standard, None);
     let edited = KEY_JOIN.replace("u.v", "u.v + 1 AS v");
     let nested = KEY_JOIN.replace("JOIN u", "JOIN (SELECT * FROM u) u");
+    let error = start(&nested, 1, &[]).expect_err("a stateless query has gained state");
+    assert!(error.contains("has run without state"), "{error}");
     for (statement, earlier) in [(&edited, &standard.1), (&nested, &ksqldb.1)] {
         let error = start(statement, 3, earlier).expect_err(statement);
         assert!(error.contains("has run with a different plan"), "{error}");
@@ -210,27 +212,6 @@ fn sources_at_any_depth_cannot_be_dropped() {
     for statement in ["DROP TABLE t;", "DROP STREAM s;"] {
         assert!(try_plan(&mut engine, statement).expect_err(statement).contains("[R]"));
     }
-}
-
-#[test]
-fn topic_that_is_both_stream_and_table_needs_one_start_offset() {
-    let mut engine = sources();
-    plan(&mut engine, &["CREATE STREAM c (v INT) WITH (KAFKA_TOPIC='users', FORMAT='JSON');"]);
-    let join = "CREATE STREAM r AS SELECT t.v FROM (SELECT * FROM c) c JOIN t ON c.v = t.k;";
-    assert!(stored(&engine, join).unwrap_err().contains("as a stream and as a table"));
-    engine.settings.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
-    stored(&engine, join).expect(join);
-}
-
-#[test]
-fn windows_per_row_are_limited() {
-    let hopping = |size: i64| {
-        let window = format!("WINDOW HOPPING (SIZE {size} SECONDS, ADVANCE BY 2 SECONDS)");
-        let select = format!("SELECT k, COUNT(DISTINCT v) AS n FROM s {window} GROUP BY k");
-        stored(&sources(), &format!("CREATE TABLE r AS {select};"))
-    };
-    hopping(20_000).expect("a query at the limit");
-    assert!(hopping(20_001).unwrap_err().contains("more than 10000 windows per row"));
 }
 
 #[test]

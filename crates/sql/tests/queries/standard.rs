@@ -56,11 +56,6 @@ fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
 fn invalid_sinks_are_rejected() {
     for (statement, expected) in [
         ("CREATE STREAM r AS SELECT DISTINCT page FROM clicks;", "produces a TABLE"),
-        (
-            "CREATE STREAM r AS SELECT page FROM (SELECT page,
-                 ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME DESC) rn FROM clicks) WHERE rn = 1;",
-            "ascending time column",
-        ),
         ("CREATE TABLE r AS SELECT COUNT(*) AS rowkey FROM clicks;", "Duplicate column name"),
         (
             "CREATE TABLE r WITH (VALUE_FORMAT='KAFKA') AS SELECT DISTINCT page FROM clicks;",

@@ -9,7 +9,7 @@ use crate::catalog::{ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::Result;
 use crate::parser::syntax::{FromBody, FromSource, Location, SetOperator, SourceKind};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
-use crate::standard::{error_at, unsupported};
+use crate::standard::{unsupported, with_location};
 use crate::types::SqlType;
 
 impl Binder<'_> {
@@ -80,7 +80,7 @@ impl Binder<'_> {
             .graph
             .planner
             .find_source(&from.name)
-            .map_err(|error| error_at(from.location, error))?;
+            .map_err(|error| with_location(from.location, error))?;
         let mut fields = Vec::new();
         for (name, kind) in source.row_columns() {
             let is_declared_time = source.timestamp.as_ref().is_some_and(|time| time.name == name)

@@ -5,8 +5,8 @@ use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, FromSource, Location};
-use crate::standard::error_at;
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
+use crate::standard::{error_at, with_location};
 use crate::types::SqlType;
 
 impl Binder<'_> {
@@ -85,7 +85,7 @@ impl Binder<'_> {
 
     /// Returns a call that gives a row for each element.
     fn explode(&mut self, name: &str, array: Expr, location: Location) -> Result<TableFunction> {
-        let kind = self.graph.type_of(&array).map_err(|error| error_at(location, error))?;
+        let kind = self.graph.type_of(&array).map_err(|error| with_location(location, error))?;
         let Some(SqlType::Array(element)) = &kind else {
             return Err(error_at(
                 location,

@@ -20,10 +20,10 @@ mod time;
 
 use std::collections::BTreeMap;
 
-use super::error_at;
 use super::expressions::{conjuncts, is_same, volatile_function};
 use super::graph::{ColumnId, Graph, RelationId, Role, Step};
 use super::plan::SortKey;
+use super::{error_at, with_location};
 use crate::error::Result;
 use crate::parser::syntax::{Expr, Location, Query};
 use crate::planner::check_not_interval;
@@ -232,7 +232,10 @@ impl Binder<'_> {
                 "{clause} needs a BOOLEAN condition, but got {}.",
                 self.graph.text(condition)
             ),
-            Err(error) => format!("Error in {clause} expression: {error}"),
+            Err(error) => {
+                let error = error.context(&format!("Error in {clause} expression: "));
+                return Err(with_location(location, error));
+            }
         };
         Err(error_at(location, message))
     }

@@ -11,7 +11,7 @@ use crate::parser::{COPIED_TERMS_MAX, Names};
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{find, integer, is_same, replace_columns};
 use crate::standard::graph::ColumnId;
-use crate::standard::{error_at, unsupported};
+use crate::standard::{error_at, unsupported, with_location};
 
 /// A name for a column.
 #[derive(Clone, Default)]
@@ -214,7 +214,7 @@ impl Binder<'_> {
                 "ROLLUP" | "CUBE" | "GROUPING" => {
                     unsupported(scope.location, name, "Write one query for each grouping.")
                 }
-                _ => Err(error_at(scope.location, functions.unknown_function_error(name))),
+                _ => Err(with_location(scope.location, functions.unknown_function_error(name))),
             },
             Expr::Subquery(subquery) if self.graph.is_relational() => {
                 ensure_stack(|| self.bind_subquery(subquery, scope)).map(Some)

@@ -191,7 +191,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT x FROM s WHERE x NOT IN (SELECT b.id FROM a LEFT JOIN b ON a.x = b.id) => NOT IN
          SELECT x FROM s WHERE EXISTS (SELECT 1 FROM a WHERE x = v) => 1:23: EXISTS without an equality
          SELECT x FROM s WHERE EXISTS (SELECT MAX(v) FROM a WHERE x = s.x) => MAX in a correlated",
-        |text| plan(&expand(text), STORED).err().expect(text).message,
+        |text| plan(&expand(text), STORED).err().expect(text).to_string(),
         |message, expected| message.starts_with("line 1:") && message.contains(expected),
     );
 }
