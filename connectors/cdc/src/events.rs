@@ -14,6 +14,7 @@ use ottla_connectors_common::tolerance::Tolerance;
 use crate::aliases::Aliases;
 use crate::config::CdcConfig;
 use crate::envelope::{Operation, envelope_schema};
+use crate::key_widths;
 use crate::masks::Mask;
 use crate::naming::Naming;
 
@@ -39,6 +40,8 @@ pub struct TableEvents {
     topic: String,
     columns: Vec<(EventColumn, Option<Mask>)>,
     key: Option<(Arc<Schema>, Vec<usize>)>,
+    /// The schemas that a key keeps if its values fit.
+    earlier_keys: Vec<Arc<Schema>>,
     value: Arc<Schema>,
     envelope: Arc<Schema>,
     has_tombstones: bool,
@@ -101,6 +104,7 @@ impl TableEvents {
             name: name.to_owned(),
             topic,
             columns,
+            earlier_keys: key.iter().flat_map(|(key, _)| config.keys.widths.record(key)).collect(),
             key,
             value,
             has_tombstones: config.has_tombstones,
@@ -134,9 +138,10 @@ impl TableEvents {
             (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*index], column.length),
             _ => row[*index].clone(),
         };
-        let values = indexes.iter().map(value).collect();
-        let key = Struct { schema: Arc::clone(schema), values };
-        SchemaAndValue { schema: Some(Arc::clone(schema)), value: Value::Struct(key) }
+        let values: Vec<Value> = indexes.iter().map(value).collect();
+        let kept = self.earlier_keys.iter().find_map(|earlier| key_widths::fit(&values, earlier));
+        let key = kept.unwrap_or_else(|| Struct { schema: Arc::clone(schema), values });
+        SchemaAndValue { schema: Some(Arc::clone(&key.schema)), value: Value::Struct(key) }
     }
 
     /// Returns the names of the key columns.

@@ -9,6 +9,7 @@ use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::json::Json;
 
 use crate::filters::NamePatterns;
+use crate::key_widths::KeyWidths;
 use crate::keys::{KEY_COLUMNS, KEY_ORDER, mode};
 
 /// Offset field that holds the format of the keys, unless it is the first.
@@ -19,6 +20,7 @@ pub struct KeyColumns {
     listed: Vec<KeyColumn>,
     order: Option<Order>,
     has_first_format: bool,
+    pub(crate) widths: KeyWidths,
 }
 
 /// The order of a custom key's fields, which determines the record's partition. Debezium uses the
@@ -78,11 +80,17 @@ impl KeyColumns {
             "table" => Some(Order::Table),
             _ => None,
         };
-        Ok(KeyColumns { listed: names, order, has_first_format: true })
+        Ok(KeyColumns {
+            listed: names,
+            order,
+            has_first_format: true,
+            widths: KeyWidths::default(),
+        })
     }
 
     /// Selects the format of the keys from the connector's stored offset, if it has one.
     pub fn resume(&mut self, offset: Option<&Json>) {
+        self.widths = KeyWidths::resume(offset);
         self.has_first_format = offset.is_some_and(|offset| offset.get(FORMAT).is_none());
         if !self.has_first_format {
             self.order.get_or_insert(Order::Listed);

@@ -8,6 +8,7 @@
 //! - `metadata`: warnings about optional metadata that is requested but not produced
 //! - `filters`, `key_columns`, `masks`, `naming` (pure): captured tables and columns, custom keys,
 //!   column masking, topic and schema names
+//! - `key_widths` (pure): keeps record keys when their integer columns get another width
 //! - `aliases` (pure): the other names under which filters and masks match a column
 //! - `events`, `envelope` (pure): change events and their common parts
 //! - `representations` (pure): schemas and values for numbers, times, binary data and geometries
@@ -24,6 +25,7 @@ pub mod events;
 pub mod filters;
 pub mod incremental;
 pub mod key_columns;
+mod key_widths;
 pub mod keys;
 mod masks;
 mod metadata;

@@ -62,6 +62,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// Fails if the signal consumer's settings are invalid.
     pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
         let connector = config.name.clone();
+        let lists = TableLists::new(config.keys.widths.clone());
         let config = config.signals.clone();
         config.unused.iter().for_each(|warning| warnings::warn(warning, warning));
         let mut progress = offset.map(SnapshotProgress::from_offset).unwrap_or_default();
@@ -85,7 +86,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         Ok(Signals {
             snapshots: Snapshots::new(&connector, progress),
             config,
-            lists: TableLists::default(),
+            lists,
             inventory: offset.and_then(inventory_of).map(Arc::from),
             topic,
             pending_signal: None,

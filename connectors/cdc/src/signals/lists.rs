@@ -8,6 +8,8 @@ use std::sync::Arc;
 use ottla_connect_api::json::Json;
 use parking_lot::Mutex;
 
+use crate::key_widths::KeyWidths;
+
 /// Offset field that holds the source's description of the captured tables.
 pub(super) const INVENTORY: &str = "captured_tables";
 
@@ -21,12 +23,20 @@ type Versions = BTreeMap<i64, Arc<str>>;
 
 /// The table lists that in-flight offsets refer to, shared by a reader and its task.
 #[derive(Clone, Default)]
-pub struct TableLists(Arc<Mutex<BTreeMap<&'static str, Versions>>>);
+pub struct TableLists {
+    fields: Arc<Mutex<BTreeMap<&'static str, Versions>>>,
+    /// This list only grows, so every offset gets its latest version.
+    key_widths: KeyWidths,
+}
 
 impl TableLists {
+    pub(super) fn new(key_widths: KeyWidths) -> TableLists {
+        TableLists { fields: Arc::default(), key_widths }
+    }
+
     /// Returns the number of `list`, which must be the latest value of the offset field.
     pub(super) fn number(&self, field: &'static str, list: &Arc<str>) -> i64 {
-        let mut fields = self.0.lock();
+        let mut fields = self.fields.lock();
         let lists = fields.entry(field).or_default();
         let number = match lists.last_key_value() {
             Some((number, last)) if Arc::ptr_eq(last, list) => return *number,
@@ -37,23 +47,25 @@ impl TableLists {
         number
     }
 
-    /// Expands the list numbers in an offset that is about to be committed.
+    /// Expands the list numbers in an offset that is about to be committed, and adds the widths of
+    /// the tables' keys.
     pub fn expand_offset(&self, mut offset: Json) -> Json {
         let Json::Object(members) = &mut offset else { return offset };
-        let fields = self.0.lock();
-        for (name, value) in members {
+        let fields = self.fields.lock();
+        for (name, value) in &mut *members {
             if let Some(lists) = fields.get(name.as_str())
                 && let Some(list) = value.as_i64().and_then(|number| lists.get(&number))
             {
                 *value = Json::from(&**list);
             }
         }
+        members.extend(self.key_widths.offset_field());
         offset
     }
 
     /// Drops all lists older than those in an acknowledged record's offset.
     pub fn acknowledged(&self, offset: &Json) {
-        for (field, lists) in self.0.lock().iter_mut().filter(|(_, lists)| lists.len() > 1) {
+        for (field, lists) in self.fields.lock().iter_mut().filter(|(_, lists)| lists.len() > 1) {
             if let Some(number) = offset.get(field).and_then(Json::as_i64) {
                 lists.retain(|known, _| *known >= number);
             }
@@ -77,6 +89,6 @@ mod tests {
         assert_eq!(lists.expand_offset(offsets[1].clone()).get(TABLES), Some(&Json::from("[1]")));
         lists.acknowledged(&offsets[2]);
         assert_eq!(lists.expand_offset(offsets[2].clone()).get(TABLES), Some(&Json::from("[2]")));
-        assert_eq!(lists.0.lock()[TABLES].len(), 1);
+        assert_eq!(lists.fields.lock()[TABLES].len(), 1);
     }
 }

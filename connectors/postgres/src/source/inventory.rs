@@ -82,6 +82,8 @@ pub struct Difference {
     /// The table or the partitions that have a new file, after `VACUUM FULL`, `SET LOGGED` or a
     /// truncation. The stream does not report the truncation of a partition under its root's name.
     pub refiled: Vec<u32>,
+    /// Whether a column of the record keys has a new name.
+    pub has_renamed_key: bool,
 }
 
 /// The state of the database at one moment.
@@ -301,6 +303,18 @@ impl Reading<'_> {
         move |column| column.is_unique || custom.iter().flatten().any(|key| *key == column.name)
     }
 
+    /// Returns a table's custom key, or else its primary key, or else its unique columns.
+    fn key_columns<'t>(&self, table: &'t StoredTable) -> impl Iterator<Item = &'t StoredColumn> {
+        let (schema, name) = &table.name;
+        let custom = self.config.cdc.keys.for_table(schema, name, table.column_names().into_iter());
+        let has_primary_key = table.columns.iter().any(|column| column.is_primary);
+        table.columns.iter().filter(move |column| match &custom {
+            Some(custom) => custom.contains(&column.name),
+            None if has_primary_key => column.is_primary,
+            None => column.is_unique,
+        })
+    }
+
     fn entry(&self, table: &StoredTable) -> Entry {
         let (schema, name) = &table.name;
         let cdc = &self.config.cdc;
@@ -390,6 +404,11 @@ impl Reading<'_> {
                     None => old.names.contains(&name) || parts.iter().any(is_backfilled),
                 }
         };
+        let is_renamed = |column: &StoredColumn| {
+            let index = usize::from(column.number) - 1;
+            old.names.get(index).is_some_and(|old| *old != 0 && *old != name_hash(&column.name))
+        };
+        difference.has_renamed_key = self.key_columns(table).any(is_renamed);
         let is_converted = is_rewritten && old.value_version != new.value_version;
         (is_converted || table.columns.iter().any(has_unsent_values)).then_some(Change::Altered)
     }

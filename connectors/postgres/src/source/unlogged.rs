@@ -197,7 +197,9 @@ impl Reader {
             let name = &difference.table;
             if difference.change == Some(Change::Dropped) {
                 let id = earlier.id(name).unwrap_or(0);
-                if is_gone(queries, &self.chunks.commits, name, id).await.map_err(read_error())? {
+                let heir = observation.relations.named(name).map_or(0, |table| table.id);
+                let is_gone = is_gone(queries, &self.chunks.commits, name, id, heir);
+                if is_gone.await.map_err(read_error())? {
                     dropped.extend(deletes.then_some(name));
                 } else {
                     next.postpone(earlier, name);
@@ -328,17 +330,20 @@ impl Reader {
 }
 
 /// Returns true if no table has this name or ID. The stream may have delivered the rows of a table
-/// that was created after an observation had read the catalogs.
+/// that was created after an observation had read the catalogs. `heir` is the table that had the
+/// name in the observation, or 0. It is not captured, so it does not count.
 async fn is_gone(
     queries: &mut Connection,
     commits: &Commits,
     (schema, name): &TableName,
     id: u32,
+    heir: u32,
 ) -> Result<bool, PgError> {
     let sql = format!(
         "SELECT txid_current_snapshot() WHERE NOT EXISTS (\
            SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
-           WHERE relkind IN ('r', 'p') AND (c.oid = {id} OR (nspname = {} AND relname = {})))",
+           WHERE relkind IN ('r', 'p') AND c.oid <> {heir} \
+             AND (c.oid = {id} OR (nspname = {} AND relname = {})))",
         literal(schema),
         literal(name)
     );
@@ -374,6 +379,9 @@ impl Storage<'_> {
                 self.was_unlogged().await?
             };
         }
+        if difference.has_renamed_key && deletes && !replaces {
+            self.report_old_keys().await?;
+        }
         if replaces || difference.change.is_some() {
             let refresh = if replaces && deletes { Refresh::Replace } else { Refresh::Add };
             return Ok(vec![(refresh, None)]);
@@ -388,6 +396,24 @@ impl Storage<'_> {
             }
         }
         Ok(refreshes)
+    }
+
+    /// Warns that the rows remain under a key column's old name. Their deletes would also remove the
+    /// live rows from a database whose column still has that name.
+    async fn report_old_keys(&mut self) -> Result<(), PgError> {
+        let (schema, name) = &self.table.name;
+        let any_row =
+            format!("SELECT EXISTS (SELECT FROM {}.{})", identifier(schema), identifier(name));
+        if self.value(&any_row).await?.is_none_or(|has_rows| has_rows == "t") {
+            let message = format!(
+                "a key column of {schema}.{name} was renamed, so compacted topics, Iceberg tables \
+                 and key-value stores also keep its rows under their old keys; hint: rename the \
+                 column in the JDBC sinks' tables, then restart the connector once with \
+                 snapshot.mode=always"
+            );
+            warnings::skipped(&message, &message);
+        }
+        Ok(())
     }
 
     /// Returns true if a partition with a new file is known not to have lost rows: a row from before

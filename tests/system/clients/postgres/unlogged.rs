@@ -200,8 +200,58 @@ fn topics_follow_renamed_labels_and_rewritten_keys() {
     ] {
         pipeline.sql(change);
         pipeline.expect_copy("t");
-        pipeline.expect_copy("k");
     }
+
+    // The key's schema lists the labels, so the live row has other key bytes, but gets no delete.
+    until(
+        || pipeline.get("source", "status"),
+        |status| status.contains("public.k, some rows also"),
+    );
+    let records = pipeline.platform.read("srv.public.k", |all| count(all, r#""op":"d""#) > 0);
+    assert_eq!(count(&records, r#""after":{"id":"open"}"#), 1);
+    assert_eq!(count(&records, r#""before":{"id":"new"}"#), 1);
+    assert_eq!(count(&records, r#""op":"d""#), 1);
+}
+
+#[test]
+fn widened_keys_keep_their_bytes_and_other_old_keys_are_reported() {
+    let Some(database) = Database::start() else { return };
+    let mut pipeline = Pipeline::start(
+        database,
+        &["srv.public.t", "srv.public.d", "srv.public.r"],
+        "CREATE TABLE t (id serial PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0);
+        CREATE TABLE d (id int PRIMARY KEY); INSERT INTO d VALUES (1);
+        CREATE TABLE r (id int PRIMARY KEY); INSERT INTO r VALUES (1)",
+    );
+    pipeline.configure("source", "key.converter.schemas.enable=true");
+    pipeline.expect_copy("t");
+    until(
+        || pipeline.get("source", "offsets"),
+        |offsets| offsets.contains("key_widths") && !offsets.contains(r#"completed":false"#),
+    );
+    pipeline.platform.kill_worker();
+    pipeline.sql(
+        "ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000, 0);
+        DELETE FROM t WHERE id = 2; UPDATE t SET n = 1",
+    );
+    pipeline.platform.start_worker();
+    pipeline.platform.read("srv.public.t", |all| count(all, "incremental") >= 3);
+
+    // The deletes for `t` would precede the snapshot of `d`.
+    pipeline.sql("ALTER TABLE d ALTER id TYPE int USING id + 0, ALTER id SET DEFAULT 7");
+    let status = || pipeline.get("source", "status");
+    let reported = until(status, |status| status.contains("in topic srv.public.d, some rows also"));
+    assert!(!reported.contains("public.t"), "{reported}");
+    assert_eq!(count(&pipeline.expect_copy("t"), r#""op":"d""#), 1);
+    let records = pipeline.platform.read("srv.public.d", |all| all.len() >= 2);
+    assert_eq!(count(&records, r#""op":"d""#), 0);
+
+    pipeline.sql("TRUNCATE t; ALTER TABLE r RENAME id TO k");
+    let records = pipeline.expect_rows("srv.public.t", "SELECT WHERE false");
+    assert_eq!(count(&records, r#""before":{"id":5000000000"#), 1);
+    until(status, |status| status.contains("a key column of public.r was renamed"));
+    pipeline.configure("source", "key.converter.schemas.enable=true\nsnapshot.mode=always");
+    pipeline.expect_copy("r");
 }
 
 #[test]
@@ -259,6 +309,7 @@ fn an_excluded_staging_table_is_captured_once_it_is_swapped_in() {
         || pipeline.get("source", "status"),
         |status| status.contains("excluded table public.vault"),
     );
+    pipeline.expect_rows("srv.public.live", "SELECT WHERE false");
     pipeline.wait_for_check();
     pipeline.sql(
         "DROP TABLE live; CREATE TABLE live (id int PRIMARY KEY); INSERT INTO live VALUES (9)",

@@ -3,8 +3,6 @@
 //! A sink may map keys of different shapes to one row, as it does with a date and a timestamp. A
 //! record of the row must then follow the delete of its old key.
 
-use std::sync::Arc;
-
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
 
 use super::delete_events::members;
@@ -13,9 +11,6 @@ use super::delete_events::members;
 pub struct KeyShape {
     /// A type is `None` if the value is null and has no schema.
     fields: Vec<(String, Option<String>)>,
-    /// The schema, if it is part of the key's bytes. A registry's schemas have a version instead,
-    /// and consumers compare those keys by content.
-    embedded: Option<Arc<Schema>>,
 }
 
 impl KeyShape {
@@ -30,7 +25,7 @@ impl KeyShape {
         if fields.is_empty() {
             fields.push((String::new(), type_name(schema, &key.value)));
         }
-        KeyShape { fields, embedded: key.schema.clone().filter(|schema| schema.version.is_none()) }
+        KeyShape { fields }
     }
 
     /// Returns true if the keys have the same fields, whatever their types are.
@@ -41,8 +36,7 @@ impl KeyShape {
     /// Returns true if keys of the two shapes identify the same row exactly when their values are
     /// equal.
     pub fn matches(&self, other: &KeyShape) -> bool {
-        self.embedded == other.embedded
-            && self.has_same_names(other)
+        self.has_same_names(other)
             && self.fields.iter().zip(&other.fields).all(|((_, kind), (_, other_kind))| {
                 kind.is_none() || other_kind.is_none() || kind == other_kind
             })

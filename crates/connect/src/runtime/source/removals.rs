@@ -132,6 +132,9 @@ const SHARED: &str = "some records may belong to another table or connector; hin
     ExtractNewRecordState's add.headers=name,table does";
 const REJECTED: &str = "the converter rejects delete events for a dropped table; hint: set \
     tombstones.on.delete=true";
+const DUPLICATED: &str = "some rows also remain under an earlier key schema, which compaction, \
+    Iceberg tables and new consumers may keep; hint: let the consumers catch up, recreate the \
+    topic, and restart the connector once with snapshot.mode=always";
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
 
 impl SourceRunner {
@@ -364,7 +367,10 @@ impl SourceRunner {
             };
             next_hash = rows.next_hash();
             let mut deliveries = Vec::new();
-            for Outcome { stale, refreshed } in rows.into_rows().map(Outcome::of) {
+            for Outcome { stale, refreshed, has_duplicate } in rows.into_rows().map(Outcome::of) {
+                if has_duplicate {
+                    plan.add_gap(DUPLICATED);
+                }
                 if !refreshed.is_empty() {
                     has_replaced_keys |= !stale.is_empty();
                     continue;
@@ -404,7 +410,7 @@ impl SourceRunner {
             };
             next_hash = rows.next_hash();
             let mut repeated = BTreeMap::new();
-            for Outcome { mut stale, refreshed } in rows.into_rows().map(Outcome::of) {
+            for Outcome { mut stale, refreshed, .. } in rows.into_rows().map(Outcome::of) {
                 if repeats_all || !stale.is_empty() {
                     let with_deletes = |position| (position, std::mem::take(&mut stale));
                     repeated.extend(refreshed.into_iter().map(with_deletes));

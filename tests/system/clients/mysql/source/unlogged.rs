@@ -28,8 +28,8 @@ const FIRST_SETTINGS: [(&str, &str); 3] = [
 const CHANGES: [(&str, &str); 11] = [
     ("backup", "CREATE TABLE backup (PRIMARY KEY (id)) AS SELECT id, n, secret FROM t WHERE n > 0"),
     (
-        "rebuilt",
-        "CREATE TABLE rebuilt (id INT PRIMARY KEY, n INT, secret INT); INSERT INTO rebuilt SELECT * FROM t",
+        "t_v2",
+        "CREATE TABLE t_v2 (id INT PRIMARY KEY, n INT, secret INT); INSERT INTO t_v2 SELECT * FROM t",
     ),
     ("t", "ALTER TABLE t MODIFY n DECIMAL(4, 0), RENAME COLUMN secret TO tax"),
     ("t", "ALTER TABLE t DROP n; ALTER TABLE t ADD n INT NOT NULL DEFAULT 5"),
@@ -74,7 +74,7 @@ impl Pipeline {
     /// Checks that the statements that leave a row in its table do not delete it from the topic.
     async fn assert_remaining_rows_get_no_deletes(&mut self) {
         self.database.sql(
-            "CREATE TABLE kept (id BIGINT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
+            "CREATE TABLE kept (id INT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
              SET binlog_format = STATEMENT;
              CREATE TEMPORARY TABLE kept (id INT); TRUNCATE kept; DROP TEMPORARY TABLE kept",
         );
@@ -185,7 +185,7 @@ async fn topics_follow_their_tables(database: Database) {
     assert!(status.contains("inventory.backup looks like a copy of inventory.t,"), "{status}");
     pipeline.assert_remaining_rows_get_no_deletes().await;
     // The later settings exclude no columns.
-    pipeline.database.sql("DROP TABLE backup, rebuilt");
+    pipeline.database.sql("DROP TABLE backup, t_v2");
     pipeline.assert_new_key_type_keeps_the_copy_filled().await;
     if !pipeline.database.is_mariadb {
         pipeline.assert_snapshot_waits_for_slow_commit().await;

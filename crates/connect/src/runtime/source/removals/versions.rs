@@ -16,6 +16,15 @@ pub struct Version<T> {
     pub state: State<T>,
 }
 
+impl<T> Version<T> {
+    /// Returns true if this is a row from after the mark, whose key equals the other's.
+    fn refreshes(&self, other: &Version<T>) -> bool {
+        matches!(self.state, State::Refreshed(_))
+            && self.hash == other.hash
+            && self.is_outdated == other.is_outdated
+    }
+}
+
 /// The meaning of a key's latest record.
 pub enum State<T> {
     /// A row from before the mark.
@@ -40,6 +49,9 @@ pub struct Outcome<T> {
     pub stale: Vec<Stale<T>>,
     /// The partitions and offsets of the records that must survive the deletes.
     pub refreshed: Vec<(i32, i64)>,
+    /// Whether the row also remains under an equal key with other bytes. A sink would apply that
+    /// key's delete to the live row, so it gets none.
+    pub has_duplicate: bool,
 }
 
 impl<T> Outcome<T> {
@@ -48,9 +60,7 @@ impl<T> Outcome<T> {
         let is_settled = |(key, version): &(StoredKey, Version<T>)| {
             versions.iter().any(|(other_key, other)| match other.state {
                 State::Old(_) => false,
-                State::Refreshed(_) => {
-                    other.hash == version.hash && other.is_outdated == version.is_outdated
-                }
+                State::Refreshed(_) => other.refreshes(version),
                 // The delete of an outdated key is in the partition of the row's new key.
                 State::Deleted => {
                     other_key.bytes == key.bytes && other.timestamp > version.timestamp
@@ -59,7 +69,14 @@ impl<T> Outcome<T> {
             })
         };
         let settled: Vec<bool> = versions.iter().map(is_settled).collect();
-        let mut outcome = Outcome { stale: Vec::new(), refreshed: Vec::new() };
+        let is_duplicate = |(key, version): &(StoredKey, Version<T>)| {
+            matches!(version.state, State::Old(_))
+                && versions.iter().any(|(other_key, other)| {
+                    other.refreshes(version) && other_key.bytes != key.bytes
+                })
+        };
+        let has_duplicate = versions.iter().any(is_duplicate);
+        let mut outcome = Outcome { stale: Vec::new(), refreshed: Vec::new(), has_duplicate };
         for ((key, version), is_settled) in versions.into_iter().zip(settled) {
             let Version { hash, is_outdated, state, .. } = version;
             match state {
