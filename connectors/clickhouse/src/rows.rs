@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::instants::epoch_ms;
-use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal};
+use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal, long_number};
 use ottla_connect_api::json::Json;
 
 use crate::columns::{Column, ColumnType};
@@ -139,6 +139,9 @@ impl RowEncoder {
         let has_members =
             matches!(kind, ColumnType::Tuple(_) | ColumnType::Map(..) | ColumnType::Any);
         let scalar = match value {
+            Value::Struct(_) if let Some(digits) = long_number::text(value) => {
+                self.decimal(column, kind, digits)
+            }
             Value::Struct(_)
                 if !has_members && let Some((bytes, scale)) = long_decimal::variable(value) =>
             {
@@ -183,6 +186,13 @@ impl RowEncoder {
                     && let Some(ms) = schema.and_then(|schema| epoch_ms(schema, value)) =>
             {
                 self.time(column, kind, Timestamp { ticks: ms, digits: 3 })
+            }
+            // As for Connect's `Timestamp`, an integer column gets milliseconds.
+            Value::String(_)
+                if matches!(kind, ColumnType::Integer(_) | ColumnType::WideInteger(_))
+                    && let Some(ms) = schema.and_then(|schema| epoch_ms(schema, value)) =>
+            {
+                scalars::integer(kind, schema, ms, self.allowed)
             }
             Value::String(text) => match scalars::check_string(kind, text, self.allowed) {
                 Err(Mismatch::Scale) => self.truncate(column, kind, text),
@@ -381,6 +391,30 @@ mod tests {
         let zoned = r#""type":"string","name":"io.debezium.time.ZonedTimestamp""#;
         let row = written(&mut RowEncoder::default(), "Date", zoned, r#""2024-02-29T12:00:00.1Z""#);
         assert_eq!(row.as_deref(), Ok(r#"{"c":"2024-02-29"}"#));
+    }
+
+    #[test]
+    fn an_integer_column_gets_the_milliseconds_of_a_zoned_timestamp() {
+        let zoned = r#""type":"string","name":"io.debezium.time.ZonedTimestamp""#;
+        let time = r#""2024-02-29T10:34:56.123456Z""#;
+        let row = written(&mut RowEncoder::default(), "Int64", zoned, time);
+        assert_eq!(row.as_deref(), Ok(r#"{"c":1709202896123}"#));
+    }
+
+    #[test]
+    fn numbers_without_a_schema_keep_their_value() {
+        let wei = "115792089237316195423570985008687907853269984665640564039457584007913129639935";
+        for (kind, number, expected) in
+            [("Decimal(9, 2)", "19.989999999999998", "19.99"), ("UInt256", wei, wei)]
+        {
+            let column = [("name", "c"), ("type", kind), ("default_type", "")];
+            let column = Json::object(column.map(|(name, text)| (name, text.into())));
+            let columns = [Column::from_description(&column).expect("a column")];
+            let json = Json::parse_exact(format!(r#"{{"c":{number}}}"#)).expect("JSON");
+            let data = JsonConverter::without_schemas(false).read(&json).expect("a map");
+            let row = RowEncoder::default().row(&columns, &data);
+            assert_eq!(row, Ok(format!(r#"{{"c":{expected}}}"#).into_bytes()));
+        }
     }
 
     #[test]

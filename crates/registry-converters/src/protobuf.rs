@@ -35,6 +35,8 @@ const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 /// Parameter that holds a field number which a message no longer uses.
 const RESERVED: &str = "ottla.connect.protobuf.reserved";
 const PRECISION: &str = "connect.decimal.precision";
+/// The field parameter that stores the name of a Connect schema.
+const NAME: &str = "connect.name";
 const NANOS_PER_MS: i32 = 1_000_000;
 
 /// Wrapper messages for non-struct values, in the order of Google's `wrappers.proto`.
@@ -221,7 +223,7 @@ impl Format for Protobuf {
 #[cfg(test)]
 mod tests {
     use ottla_connect_api::data::calendar::DAY_MS;
-    use ottla_connect_api::data::{Decimal, Field, Struct, logical};
+    use ottla_connect_api::data::{Decimal, Field, NAME_REQUIRED, Struct, logical};
 
     use super::*;
 
@@ -283,6 +285,25 @@ mod tests {
         // The schemas gain field numbers, so compare the string forms, which show only values.
         assert_eq!(read.to_string(), input.to_string(), "{text}");
         assert!(text.contains("package com.acme;") && text.contains("message Order"), "{text}");
+    }
+
+    #[test]
+    fn only_required_names_are_kept() {
+        let marked = |kind, name| Schema {
+            parameters: vec![(NAME_REQUIRED.to_owned(), "true".to_owned())],
+            ..Schema::optional(kind).named(name)
+        };
+        let schema = Arc::new(Schema::structure(vec![
+            Field::new("a", marked(Type::Int64, "time.Micro")),
+            Field::new("b", marked(Type::String, "time.Zoned")),
+            Field::new("c", Schema::optional(Type::Int64).named("time.Micro")),
+        ]));
+        let values = vec![Value::Int64(1), Value::Null, Value::Int64(1)];
+        let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+        let (text, read) = round_trip(&SchemaAndValue::new(schema, value));
+        let Value::Struct(read) = read else { panic!("{text}") };
+        let names: Vec<_> = read.fields().map(|(field, _)| field.schema.name.as_deref()).collect();
+        assert_eq!(names, [Some("time.Micro"), Some("time.Zoned"), None], "{text}");
     }
 
     #[test]

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use ottla_connect_api::data::instants::{MICRO_TIME, MICRO_TIMESTAMP, ZONED_TIMESTAMP};
-use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
+use ottla_connect_api::data::{NAME_REQUIRED, Schema, SchemaType, Value, logical};
 use ottla_connectors_common::time::zoned_timestamp_text;
 use ottla_connectors_common::zone::Zone;
 
@@ -92,15 +92,20 @@ impl TimeFormat {
     }
 
     fn item_schema(&self, read: &Arc<Schema>) -> Arc<Schema> {
-        let schema = match read.name.as_deref() {
+        let mut schema = match read.name.as_deref() {
             Some(MICRO_TIME) if self.truncates => Schema::logical(logical::TIME, 0),
             Some(MICRO_TIMESTAMP) if self.truncates => Schema::logical(logical::TIMESTAMP, 0),
             Some(MICRO_TIMESTAMP) if self.is_zoned() => Schema {
                 version: Some(1),
                 ..Schema::new(SchemaType::String).named(ZONED_TIMESTAMP)
             },
+            Some(MICRO_TIME | MICRO_TIMESTAMP) => Schema::clone(read),
             _ => return Arc::clone(read),
         };
+        // Without its name, a sink would take one of Debezium's times for a number or a string.
+        if !self.truncates {
+            schema.parameters.push((NAME_REQUIRED.to_owned(), "true".to_owned()));
+        }
         Arc::new(Schema { optional: read.optional, ..schema })
     }
 
@@ -197,6 +202,9 @@ mod tests {
         ] {
             let read = Arc::new(Schema::new(SchemaType::Int64).named(read));
             assert_eq!(format.schema(&read).name.as_deref().unwrap_or_default(), name);
+            let schema = format.schema(&read);
+            let is_required = schema.parameters.iter().any(|(name, _)| name == NAME_REQUIRED);
+            assert_eq!(is_required, name.starts_with("io.debezium"), "{name}");
             assert_eq!(format.value(&read, Value::Int64(us)), Ok(expected));
         }
         let connect = Schema::logical(logical::TIMESTAMP, 0);

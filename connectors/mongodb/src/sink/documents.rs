@@ -2,7 +2,7 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;
-use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
+use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_number};
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 
 use crate::bson::{Bson, Decimal128, Document};
@@ -66,6 +66,9 @@ fn bson(
         Value::Boolean(flag) => Bson::Boolean(*flag),
         Value::String(text) => Bson::String(text.clone()),
         Value::Date(ms) => Bson::Date(*ms),
+        // Without a schema, nothing declares a type, so a string can keep what `Decimal128` cannot.
+        Value::Decimal(decimal) if schema.is_none() => number(&decimal.to_string()),
+        Value::Struct(_) if let Some(digits) = long_number::text(value) => number(digits),
         Value::Decimal(decimal) => Bson::Decimal(Decimal128::new(*decimal).ok_or_else(too_long)?),
         Value::Bytes(_) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
             return Err(too_long());
@@ -97,4 +100,32 @@ fn bson(
             Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
         }
     })
+}
+
+fn number(digits: &str) -> Bson {
+    Decimal128::parse(digits).map_or_else(|| Bson::String(digits.to_owned()), Bson::Decimal)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::convert::JsonConverter;
+    use ottla_connect_api::json::Json;
+
+    use super::*;
+
+    #[test]
+    fn numbers_without_a_schema_keep_their_digits() {
+        let decimal = |digits| Bson::Decimal(Decimal128::parse(digits).expect("it fits"));
+        let [long, longer] = [36, 78].map(|length| "7".repeat(length));
+        for (digits, expected) in [
+            ("1e-400", decimal("1e-400")),
+            ("0.10000000000000000001", decimal("0.10000000000000000001")),
+            (long.as_str(), Bson::String(long.clone())),
+            (longer.as_str(), Bson::String(longer.clone())),
+        ] {
+            let json = Json::parse_exact(digits).expect("a number");
+            let data = JsonConverter::without_schemas(false).read(&json).expect("a value");
+            assert_eq!(bson(None, &data.value, false).ok(), Some(expected));
+        }
+    }
 }

@@ -19,7 +19,7 @@ use crate::data::calendar::DAY_MS;
 use crate::data::java_text::hash_map_order;
 use crate::data::repeated::Around;
 use crate::data::{
-    Field, Schema, SchemaAndValue, SchemaType, Struct, Value, logical, long_decimal,
+    Field, Schema, SchemaAndValue, SchemaType, Struct, Value, logical, long_decimal, long_number,
 };
 use crate::error::ConnectError;
 use crate::json::Json;
@@ -247,8 +247,10 @@ impl JsonConverter {
         {
             return Ok(json);
         }
-        if let (None, Value::Decimal(number)) = (schema, value) {
-            return Ok(Json::Number(number.to_string()));
+        if schema.is_none()
+            && (matches!(value, Value::Decimal(_)) || long_number::text(value).is_some())
+        {
+            return Ok(Json::Number(value.to_string()));
         }
         let kind = match schema {
             Some(schema) => schema.kind,
@@ -838,7 +840,7 @@ mod tests {
         let hash = Bytes::from("[12345678901234567891]");
         let plain = JsonConverter::without_schemas(false);
         assert_eq!(plain.to_bytes("", &plain.to_value("", Some(&hash)).unwrap()), Ok(Some(hash)));
-        assert!(read(&[], "null", &"1".repeat(40)).is_err());
+        assert_eq!(read(&[], "null", &"1".repeat(40)), Ok("1".repeat(40)));
         assert_eq!(read(&[], "null", "100000000000000000000").as_deref(), Ok("1.0E20"));
     }
 
@@ -847,13 +849,17 @@ mod tests {
         let plain = JsonConverter::without_schemas(false);
         let expansion = "0.1000000000000000055511151231257827021181583404541015625";
         let padded = format!("1.234567890123456789{}", "0".repeat(30));
+        let third = format!("0.{}", "3".repeat(40));
+        let power = "57896044618658097711785492504343953926634992332820282019728792003956564819968";
         for (number, expected) in [
             ("1234567890.123456789012", Some("1234567890.123456789012")),
             ("0.10000000000000000001", Some("0.10000000000000000001")),
             ("-9007199254740993.0", Some("-9007199254740993.0")),
             (&padded, Some("1.234567890123456789")),
-            (&format!("0.{}", "3".repeat(40)), None),
-            ("1e-400", None),
+            (&third, Some(third.as_str())),
+            (power, Some(power)),
+            ("1e-400", Some("1e-400")),
+            ("1e999", Some("1e999")),
             (expansion, Some("0.1")),
         ] {
             let value = plain.to_value("", Some(&Bytes::from(number.to_owned())));
@@ -861,7 +867,17 @@ mod tests {
             assert_eq!(written.as_deref(), expected.map(str::as_bytes), "{number}");
             assert_eq!(read(&[], "null", number).ok().as_deref(), expected, "{number}");
         }
-        for double in ["0.30000000000000004", "19.990000000000000000", "-0.0", "1e300", "5e-324"] {
+        for double in [
+            "19.989999999999998",
+            "0.10000000000000001",
+            "1.0000000000000001e-05",
+            "6.0221407599999999e+23",
+            "0.30000000000000004",
+            "19.990000000000000000",
+            "-0.0",
+            "1e300",
+            "5e-324",
+        ] {
             let read = plain.to_value("", Some(&Bytes::from(double))).unwrap();
             assert_eq!(read.value, Value::Float64(double.parse().unwrap()));
         }

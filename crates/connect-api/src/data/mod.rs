@@ -5,6 +5,7 @@ mod decimal;
 pub mod instants;
 pub mod java_text;
 pub mod long_decimal;
+pub mod long_number;
 pub mod repeated;
 mod schema;
 pub mod text;
@@ -12,5 +13,7 @@ mod value;
 
 pub use decimal::Decimal;
 pub(crate) use schema::OPTIONAL_STRING;
-pub use schema::{Field, SCALE, Schema, SchemaType, TYPES, UNDECLARED, UNTYPED, logical};
+pub use schema::{
+    Field, NAME_REQUIRED, SCALE, Schema, SchemaType, TYPES, UNDECLARED, UNTYPED, logical,
+};
 pub use value::{SchemaAndValue, Struct, Value};

@@ -101,6 +101,9 @@ pub const UNDECLARED: &str = "ottla.connect.undeclared";
 /// The schema parameter that marks a null or an empty array whose real type is unknown. Nothing may
 /// derive a lasting type, such as a column's, from this schema.
 pub const UNTYPED: &str = "ottla.connect.untyped";
+/// The schema parameter that makes the Protobuf converter store the name of a 64-bit integer or a
+/// string. Other fields lose their names, as in Confluent's converter.
+pub const NAME_REQUIRED: &str = "ottla.connect.name.required";
 
 /// The type and metadata of a value. Records share schemas by reference.
 #[derive(Clone, Debug, PartialEq)]

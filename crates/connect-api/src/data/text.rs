@@ -10,6 +10,7 @@ use ottla_java::decimal::Decimal as BigDecimal;
 use super::calendar::{self, DAY_MS};
 use super::decimal::Decimal;
 use super::java_text::hash_map_order;
+use super::long_number;
 use super::schema::{Schema, SchemaType, logical};
 use super::value::{SchemaAndValue, Value};
 
@@ -56,7 +57,7 @@ fn append(out: &mut String, value: &Value, is_embedded: bool) {
             }
             out.push('}');
         }
-        Value::Struct(record) => {
+        Value::Struct(record) if long_number::text(value).is_none() => {
             out.push('{');
             for (index, (field, value)) in record.fields().enumerate() {
                 out.push_str(if index > 0 { "," } else { "" });

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::calendar::DateTime;
 use super::decimal::Decimal;
 use super::java_text::{double_text, float_text, hash_map_order};
+use super::long_number;
 use super::schema::{STRING, Schema, SchemaType};
 
 /// A record value, which may or may not have a schema.
@@ -181,6 +182,7 @@ impl fmt::Display for Value {
                 }
                 out.write_str("}")
             }
+            Value::Struct(_) if let Some(text) = long_number::text(self) => out.write_str(text),
             Value::Struct(record) => {
                 out.write_str("Struct{")?;
                 let present = record.fields().filter(|(_, value)| !value.is_null());

@@ -9,7 +9,7 @@ use crate::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, invalid,
 };
 use crate::data::calendar::DAY_MS;
-use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Value, logical, text};
+use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Value, logical, long_number, text};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
@@ -170,6 +170,13 @@ fn cast_schema(from: &Schema, to: Schema) -> Schema {
 fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Value, ConnectError> {
     if value.is_null() {
         return Ok(Value::Null);
+    }
+    if let Some(digits) = long_number::text(value) {
+        return match to {
+            // Zero is never a long number.
+            SchemaType::Boolean => Ok(Value::Boolean(true)),
+            _ => to_type(None, &Value::String(digits.to_owned()), to),
+        };
     }
     // Schemaless JSON has a decimal for a number that no other type can hold.
     let own =

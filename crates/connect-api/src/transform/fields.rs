@@ -7,7 +7,9 @@ use super::{REPLACE_NULL, Transform, change_rows, replace_null};
 use crate::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, checks, invalid,
 };
-use crate::data::{Decimal, Field, Schema, SchemaAndValue, SchemaType, Value, logical};
+use crate::data::{
+    Decimal, Field, Schema, SchemaAndValue, SchemaType, Value, logical, long_number,
+};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
@@ -324,6 +326,9 @@ impl MaskField {
     fn masked(&self, value: &Value) -> Result<Value, ConnectError> {
         match &self.replacement {
             _ if value.is_null() => Ok(Value::Null),
+            _ if long_number::text(value).is_some() => {
+                self.masked(&Value::Decimal(Decimal { unscaled: 0, scale: 0 }))
+            }
             Some(replacement) => replaced(value, replacement),
             None => Ok(match value {
                 Value::Int8(_) => Value::Int8(0),

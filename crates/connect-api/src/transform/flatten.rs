@@ -3,7 +3,7 @@
 use super::Transform;
 use super::side::{Side, copy_basics, put, require_map, struct_value};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Properties};
-use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
+use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value, long_number};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
@@ -47,13 +47,13 @@ impl Flatten {
             let name = self.name(prefix, &key.to_string());
             match value {
                 Value::Map(inner) => self.entries(&name, inner, flat)?,
-                Value::Struct(_) => {
+                Value::Struct(_) if long_number::text(value).is_none() => {
                     return Err(ConnectError::data(format!(
                         "Flatten transformation does not support STRUCT for record without schemas (for field {name})."
                     )));
                 }
-                other if other.kind().is_none() && !other.is_null() => {
-                    let class = other.java_class();
+                Value::Date(_) => {
+                    let class = value.java_class();
                     return Err(ConnectError::data(format!(
                         "Flatten transformation was passed a value of type {class} which is not supported by Connect's data API"
                     )));
@@ -169,5 +169,29 @@ impl Transform for Flatten {
             }
         };
         Ok(Some(self.side.replace(record, flat)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::super::cast;
+    use super::*;
+    use crate::convert::{Converter as _, JsonConverter};
+
+    #[test]
+    fn exact_numbers_without_a_schema_are_flattened_and_cast() {
+        let json = JsonConverter::without_schemas(false);
+        let spec = Properties::from([("spec".to_owned(), "a.b:float64".to_owned())]);
+        for number in ["0.10000000000000000001".to_owned(), format!("0.1{}1", "0".repeat(40))] {
+            let nested = Bytes::from(format!(r#"{{"a":{{"b":{number}}}}}"#));
+            let record = ConnectRecord::new("t", json.to_value("t", Some(&nested)).unwrap());
+            let flatten = create(Side::Value, &Properties::new()).unwrap();
+            let flat = flatten.apply(record).unwrap().unwrap();
+            assert_eq!(flat.value.value.to_string(), format!("{{a.b={number}}}"));
+            let cast = cast::create(Side::Value, &spec).unwrap().apply(flat).unwrap().unwrap();
+            assert_eq!(cast.value.value.entry("a.b"), Some(&Value::Float64(0.1)));
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Converts Connect values to the JSON that the Avro encoder accepts.
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_number};
 use ottla_java::number::float_text;
 use ottla_java::order::sort_as_hash_map;
 use ottla_registry::json::{Json, Members};
@@ -185,6 +185,7 @@ pub fn anything(input: &Value) -> Result<Json, ConnectError> {
         }
         // No numeric field keeps the digits.
         Value::Decimal(number) => ("string", Json::Text(number.to_string())),
+        Value::Struct(_) if let Some(text) = long_number::text(input) => ("string", text.into()),
         Value::Struct(_) | Value::Date(_) => {
             let class = input.java_class();
             return Err(ConnectError::data(format!(

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::{Schema, SchemaType as Type, logical};
+use ottla_connect_api::data::{NAME_REQUIRED, Schema, SchemaType as Type, logical};
 
 use super::{
-    ENUM, KIND, PRECISION, Presence, Protobuf, RESERVED, TAG, UNION, WRAPPERS, has_wrapper, wrapper,
+    ENUM, KIND, NAME, PRECISION, Presence, Protobuf, RESERVED, TAG, UNION, WRAPPERS, has_wrapper,
+    wrapper,
 };
 
 /// The options in Google's `wrappers.proto`, which is the schema for non-struct values.
@@ -208,6 +209,10 @@ impl File<'_> {
             {
                 Ok((enumeration(schema, inner), String::new()))
             }
+            Type::Int64 | Type::String if parameter(schema, NAME_REQUIRED).is_some() => {
+                let kind = if schema.kind == Type::Int64 { "int64" } else { "string" };
+                Ok((kind.to_owned(), self.own_type(schema)))
+            }
             Type::Int32 | Type::Int64 if self.style == SchemaStyle::Confluent => {
                 plain(parameter(schema, KIND).unwrap_or(match schema.kind {
                     Type::Int32 => "int32",
@@ -279,11 +284,17 @@ impl File<'_> {
         Ok((name, String::new()))
     }
 
-    /// Returns the field options for an integer type that Protobuf lacks.
+    /// Returns the field options for a type that Protobuf lacks.
     fn own_type(&mut self, schema: &Schema) -> String {
         match schema.kind {
             Type::Int8 => self.meta(&[("connect.type", "int8")]),
             Type::Int16 => self.meta(&[("connect.type", "int16")]),
+            Type::Int64 | Type::String
+                if parameter(schema, NAME_REQUIRED).is_some()
+                    && let Some(name) = &schema.name =>
+            {
+                self.meta(&[(NAME, name)])
+            }
             _ => String::new(),
         }
     }

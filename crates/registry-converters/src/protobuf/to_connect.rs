@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::repeated::STRUCT_ID;
-use ottla_connect_api::data::{Field, Schema, SchemaType as Type, logical};
+use ottla_connect_api::data::{Field, NAME_REQUIRED, Schema, SchemaType as Type, logical};
 use ottla_registry::model::{LogicalType, Meaning, Vocabulary, field_parameter};
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{ENUM, KIND, PRECISION, Presence, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped};
+use super::{
+    ENUM, KIND, NAME, PRECISION, Presence, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped,
+};
 use crate::converter::STRUCTS_MAX;
 use crate::struct_cache::StructCache;
 
@@ -128,6 +130,13 @@ impl Protobuf {
             }
             (_, kind) => self.single(field, kind, open)?,
         };
+        if matches!(schema.kind, Type::Int64 | Type::String)
+            && schema.name.is_none()
+            && let Some(name) = field_parameter(field, Some(open.schema), NAME)
+        {
+            schema = schema.named(&name);
+            schema.parameters.push((NAME_REQUIRED.to_owned(), "true".to_owned()));
+        }
         if field.is_list() && entry.is_none() {
             schema = Schema::array(Schema { optional: true, ..schema }.into());
         }

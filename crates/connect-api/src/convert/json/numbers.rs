@@ -4,7 +4,7 @@
 
 use ottla_java::decimal::Decimal;
 
-use crate::data::{SchemaType, Value};
+use crate::data::{SchemaType, Value, long_number};
 use crate::error::ConnectError;
 use crate::json::Json;
 
@@ -55,28 +55,26 @@ pub fn float(json: &Json) -> Result<Option<f32>, ConnectError> {
     }
 }
 
-/// Reads a number without a schema. It becomes a decimal if an integer or a double would change its
-/// digits.
+/// Reads a number without a schema. If an integer or a double would change it, it becomes a decimal
+/// or, failing that, a [long number](long_number).
 pub fn schemaless(json: &Json) -> Result<Value, ConnectError> {
     if let Some(number) = json.as_i64() {
         return Ok(Value::Int64(number));
     }
-    let unfit = || unfit(json, SchemaType::Float64);
-    let nearest = double(json)?.ok_or_else(unfit)?;
-    let Json::Number(text) = json else { return Ok(Value::Float64(nearest)) };
-    if keeps_digits(nearest, text) {
+    let Json::Number(text) = json else {
+        return double(json)?.map(Value::Float64).ok_or_else(|| unfit(json, SchemaType::Float64));
+    };
+    let nearest: f64 = text.parse().unwrap_or(f64::NAN);
+    if is_printed_double(nearest, text) {
         return Ok(Value::Float64(nearest));
     }
-    // Java's `new BigDecimal(0.1)` prints all digits of the binary value.
-    let is_expansion = || has_same_digits(text, &format!("{nearest:.BINARY_DIGITS_MAX$e}"));
     let is_plain_fraction = text.contains('.') && !text.contains(['e', 'E']);
     let unpadded = if is_plain_fraction { text.trim_end_matches('0') } else { text };
-    match text.parse().or_else(|()| unpadded.trim_end_matches('.').parse()) {
-        // An underflow could have any scale.
-        Ok(decimal) if nearest != 0.0 => Ok(Value::Decimal(decimal)),
-        _ if is_expansion() => Ok(Value::Float64(nearest)),
-        _ => Err(unfit()),
-    }
+    Ok(match text.parse().or_else(|()| unpadded.trim_end_matches('.').parse()) {
+        // Beyond the range of doubles, the scale could be too large to print.
+        Ok(decimal) if nearest.is_normal() => Value::Decimal(decimal),
+        _ => long_number::value(text),
+    })
 }
 
 /// Like [`Json::parse`], but a number stays a [`Json::Number`] if a double would change its digits.
@@ -93,7 +91,7 @@ fn narrow(json: &mut Json) {
                 *json = Json::Integer(number);
             } else if text.contains(['.', 'e', 'E'])
                 && let Ok(number) = text.parse()
-                && keeps_digits(number, text)
+                && is_printed_double(number, text)
             {
                 *json = Json::Double(number);
             }
@@ -104,17 +102,22 @@ fn narrow(json: &mut Json) {
     }
 }
 
-/// Returns true if the double that is nearest to `text` is printed as the same number.
-fn keeps_digits(nearest: f64, text: &str) -> bool {
-    (nearest.is_normal() && text.len() <= f64::DIGITS as usize)
-        || (nearest.is_finite() && has_same_digits(text, &format!("{nearest:e}")))
+/// Returns true if `text` is a way to print `nearest`, the double that is nearest to it. A fraction
+/// may have more digits than necessary, as from C's `%.17g` or Java's `new BigDecimal(0.1)`. An
+/// integer may not, because it could be an ID.
+fn is_printed_double(nearest: f64, text: &str) -> bool {
+    if nearest.is_normal() && text.len() <= f64::DIGITS as usize {
+        return true;
+    }
+    let is_same = |printed: String| digits(text).eq(digits(&printed));
+    let places = digits(text).count().clamp(1, BINARY_DIGITS_MAX) - 1;
+    nearest.is_finite()
+        && (is_same(format!("{nearest:e}"))
+            || (text.contains(['.', 'e', 'E']) && is_same(format!("{nearest:.places$e}"))))
 }
 
-/// Compares the significant digits of two numbers.
-fn has_same_digits(one: &str, other: &str) -> bool {
-    fn digits(text: &str) -> impl Iterator<Item = u8> {
-        let mantissa = text.split(['e', 'E']).next().unwrap_or(text);
-        mantissa.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit)
-    }
-    digits(one).eq(digits(other))
+/// Returns the significant digits of a number.
+fn digits(text: &str) -> impl Iterator<Item = u8> {
+    let mantissa = text.split(['e', 'E']).next().unwrap_or(text);
+    mantissa.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit)
 }
