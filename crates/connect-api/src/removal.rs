@@ -7,6 +7,10 @@
 use crate::data::{SchemaAndValue, Value};
 use crate::record::{ConnectRecord, Header};
 
+/// The header of a delete for a key with former column names. The row has another delete or a newer
+/// record under its current key, possibly in another partition.
+pub const FORMER_KEY_HEADER: &str = "__ottla.former.key";
+
 /// The rows that a [`Removal`] applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {

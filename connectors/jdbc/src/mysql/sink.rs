@@ -132,6 +132,7 @@ impl SinkDialect for MySql {
                 ["_nopad_bin", "_0900_bin"].map(|end| cell(row, COLLATION).ends_with(end));
             let is_text = ["char", "text"].map(|end| types::base(&kind).ends_with(end));
             let column = ExistingColumn {
+                is_primary: cell(row, KEY) == "PRI",
                 is_required: is_not_null && !is_filled,
                 rejects_null: is_not_null && !cell(row, EXTRA).contains("auto_increment"),
                 is_loose: is_text.contains(&true) && !is_exact.contains(&true),

@@ -97,7 +97,8 @@ impl SinkDialect for Postgres {
                AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)), \
              typname = 'citext' OR format_type(typbasetype, -1) LIKE '%citext' OR attcollation > 100 \
                AND (SELECT to_jsonb(c) ->> 'collisdeterministic' = 'false' FROM pg_collation c WHERE c.oid = attcollation), \
-             row_security_active(attrelid) \
+             row_security_active(attrelid), \
+             EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)) \
              FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
              WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(table)
@@ -115,6 +116,7 @@ impl SinkDialect for Postgres {
                     rejects_null: cells.next()? == "t",
                     is_loose: cells.next()? == "t",
                     has_row_security: cells.next()? == "t",
+                    is_primary: cells.next()? == "t",
                 },
             ))
         };

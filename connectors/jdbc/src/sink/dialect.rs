@@ -154,6 +154,8 @@ impl Run {
 pub struct ExistingColumn {
     /// The SQL type, in lowercase.
     pub kind: String,
+    /// Whether the column is part of the primary key.
+    pub is_primary: bool,
     /// Whether an insert must supply a value.
     pub is_required: bool,
     /// Whether the column is `NOT NULL`, and neither generated nor part of the primary key.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::FORMER_KEY_HEADER;
 
 use super::changes::{Change, Operation};
 use super::config::SinkConfig;
@@ -60,6 +61,7 @@ impl TableCache {
         };
         let CachedColumns { topic, schemas: [key, value], columns } = self.known.get(table)?;
         (*topic == record.topic
+            && !is_for_former_key(change)
             && same(key, &record.key.schema)
             && same(value, &record.value.schema)
             && outgrown(columns, change).next().is_none())
@@ -67,7 +69,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist, or that lacks one of the key's columns.
+    /// a delete from a table that does not exist, or of a former key whose columns it lacks.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -94,20 +96,16 @@ impl TableCache {
         if !config.auto_evolve && !existing.is_empty() {
             omit_undeclared(table, &existing, &mut columns);
         }
-        // After the rename of a key column, a source deletes each row under both names.
-        if change.operation == Operation::Delete
-            && !existing.is_empty()
-            && let Some(missing) =
-                columns.iter().find(|one| one.is_key && find(&existing, &one.name).is_none())
-        {
-            let message = format!(
-                "deletes by the key column {} are ignored, because {} has no such column",
-                missing.name,
-                table.full_name()
-            );
-            ottla_connect_warnings::skipped(&message, &message);
-            self.existing.insert(table.clone(), existing);
-            return Ok(None);
+        if change.operation == Operation::Delete && lacks_key(&existing, &columns) {
+            if is_for_former_key(change) {
+                self.existing.insert(table.clone(), existing);
+                return Ok(None);
+            }
+            // The column may have been renamed since the table was cached.
+            existing = editor.look_up().await?;
+            if lacks_key(&existing, &columns) {
+                follow_renamed_key(table, &existing, &mut columns)?;
+            }
         }
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
@@ -234,6 +232,53 @@ pub fn find<'a>(
     let is_same =
         |(name, _): &(&String, &ExistingColumn)| name.to_lowercase() == column_name.to_lowercase();
     existing.get_key_value(column_name).or_else(|| existing.iter().find(is_same))
+}
+
+/// Returns true if the table exists, but lacks one of the key's columns.
+fn lacks_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
+    let is_missing = |column: &SinkColumn| column.is_key && find(existing, &column.name).is_none();
+    !existing.is_empty() && columns.iter().any(is_missing)
+}
+
+/// Returns true if a source only removes a key with former column names from its topic. That record
+/// can overtake or follow the row's current records, which may be in another partition.
+fn is_for_former_key(change: &Change<'_>) -> bool {
+    change.record.headers.iter().any(|header| header.key == FORMER_KEY_HEADER)
+}
+
+/// Maps the one key field that has no column to the one primary key column that has no field.
+///
+/// # Errors
+/// The key and the primary key differ in any other way.
+fn follow_renamed_key(
+    table: &TableName,
+    existing: &Columns,
+    columns: &mut [SinkColumn],
+) -> Result<(), ConnectError> {
+    let mut free: Vec<&String> =
+        existing.iter().filter(|(_, column)| column.is_primary).map(|(name, _)| name).collect();
+    let width = free.len();
+    let keys = columns.iter().filter(|column| column.is_key).count();
+    let mut missing = Vec::new();
+    for column in columns.iter_mut().filter(|column| column.is_key) {
+        match find(existing, &column.name) {
+            Some((name, _)) => free.retain(|other| *other != name),
+            None => missing.push(&mut column.name),
+        }
+    }
+    if let ([old], [new]) = (missing.as_mut_slice(), free.as_slice())
+        && keys == width
+    {
+        (*new).clone_into(old);
+        return Ok(());
+    }
+    let missing: Vec<&str> = missing.iter().map(|name| name.as_str()).collect();
+    Err(ConnectError::connect(format!(
+        "cannot delete a row, because table {} lacks the key columns ({}); hint: give the columns \
+         these names, or rename the key's fields with the ReplaceField transform",
+        table.full_name(),
+        missing.join(", ")
+    )))
 }
 
 /// Removes the properties that neither the record's schema nor the table declares.
@@ -566,24 +611,43 @@ mod tests {
         check_names::<D>(&D::table("t", false), &columns).is_err()
     }
 
-    #[test]
-    fn only_undeclared_properties_without_a_column_are_omitted() {
-        let text = ExistingColumn {
+    fn text(is_primary: bool) -> ExistingColumn {
+        ExistingColumn {
             kind: "text".to_owned(),
+            is_primary,
             is_required: false,
             rejects_null: false,
             is_loose: false,
             has_row_security: false,
             is_identity: false,
             precision: None,
-        };
+        }
+    }
+
+    #[test]
+    fn a_renamed_key_is_followed_only_if_it_is_unambiguous() {
+        let existing = [("a", true), ("b", true), ("c", false)];
+        let existing = Columns::from(existing.map(|(name, is_key)| (name.into(), text(is_key))));
+        for (key, expected) in
+            [("x a", Some("ba")), ("x y", None), ("x", None), ("x c", None), ("x a c", None)]
+        {
+            let column = |name| SinkColumn::example(name, Schema::new(SchemaType::String), true);
+            let mut columns: SinkColumns = key.split(' ').map(column).collect();
+            let result = follow_renamed_key(&Postgres::table("t", false), &existing, &mut columns);
+            let names: String = columns.iter().map(|column| column.name.as_str()).collect();
+            assert_eq!(result.ok().map(|()| names.as_str()), expected, "{key}");
+        }
+    }
+
+    #[test]
+    fn only_undeclared_properties_without_a_column_are_omitted() {
         let column = |(name, is_undeclared)| {
             let mut column = SinkColumn::example(name, Schema::new(SchemaType::String), false);
             column.is_undeclared = is_undeclared;
             column
         };
         let mut columns = [("a", false), ("b", true), ("c", true)].map(column).to_vec();
-        let existing = Columns::from([("b".to_owned(), text)]);
+        let existing = Columns::from([("b".to_owned(), text(false))]);
         omit_undeclared(&Postgres::table("t", false), &existing, &mut columns);
         assert_eq!(columns, [("a", false), ("b", true)].map(column));
     }

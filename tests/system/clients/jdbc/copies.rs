@@ -90,11 +90,26 @@ impl TestDatabase<'_> {
         platform.write("renamed", [keyed(TEXT, "b", None)]);
         self.expect(platform, "renamed", rows, "A1, B3, c4");
         until(offsets, |offsets| offsets.contains(r#""kafka_offset":5"#));
+        self.deletes_follow_a_renamed_key(platform);
+    }
 
-        // A truncation also deletes the keys from before the key column was renamed.
-        let former = with_schema("Key", &format!(r#"{{"field":"id",{TEXT}}}"#), r#"{"id":"c"}"#);
-        platform.write("renamed", [(former, String::new()), keyed(TEXT, "c", None)]);
-        self.expect(platform, "renamed", rows, "A1, B3");
+    /// Continues with the sink `renamed`, which has cached the key column `k`.
+    fn deletes_follow_a_renamed_key(&self, platform: &Platform) {
+        let delete = |field: &str, key: &str| {
+            let schema = format!(r#"{{"field":"{field}",{TEXT}}}"#);
+            let key = with_schema("Key", &schema, &format!(r#"{{"{field}":"{key}"}}"#));
+            ProducerRecord { value: None, ..ProducerRecord::new("renamed", "").with_key(key) }
+        };
+        let rows = "SELECT concat(id, u) FROM renamed ORDER BY id";
+        (self.sql)(
+            "ALTER TABLE renamed RENAME COLUMN k TO id; INSERT INTO renamed VALUES ('d', 5)",
+        );
+        platform.send([delete("id", "c")]);
+        self.expect(platform, "renamed", rows, "A1, B3, d5");
+        // A delete from before the rename applies, but not one that only removes a former key.
+        let former = |key| delete("k", key).with_header("__ottla.former.key", "true");
+        platform.send([former("A"), delete("k", "B"), former("A"), delete("k", "d")]);
+        self.expect(platform, "renamed", rows, "A1");
     }
 
     /// The first record of `b` collides, and the second lacks its large value.
