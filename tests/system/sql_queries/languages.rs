@@ -165,9 +165,11 @@ fn form_and_inputs_decide_before_the_interface() {
     server.run(target).expect("the stream is created");
     for (key, interface) in Interface::ALL.into_iter().enumerate() {
         let run = |statement: String| interface.run(server, &statement).expect(&statement);
-        run(format!("INSERT INTO target VALUES ({key}, CAST(2.7 AS INT));"));
-        let rounded = if interface.requested() == KSQLDB { "2\n" } else { "3\n" };
-        wait_for(server, &format!("SELECT v FROM target WHERE k = {key};"), rounded);
+        // These strings have one order by UTF-16 code unit, and the other by code point.
+        let value = "CASE WHEN '\u{1F600}' < '\u{FF5E}' THEN 2 ELSE 3 END";
+        run(format!("INSERT INTO target VALUES ({key}, {value});"));
+        let expected = if interface.requested() == KSQLDB { "2\n" } else { "3\n" };
+        wait_for(server, &format!("SELECT v FROM target WHERE k = {key};"), expected);
         for (kind, language) in [("STREAM", KSQLDB), ("MATERIALIZED VIEW", POSTGRESQL)] {
             run(format!("CREATE {kind} r{key} AS SELECT k, {LANGUAGE} FROM s;"));
             wait_for(server, &format!("SELECT l FROM r{key};"), &format!("{language}\n"));
