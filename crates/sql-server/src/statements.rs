@@ -6,7 +6,7 @@
 mod access;
 mod assert;
 pub(crate) mod audit;
-mod choices;
+pub(crate) mod choices;
 mod connectors;
 mod describe;
 mod distribute;

@@ -99,5 +99,9 @@ async fn stream_table_join_over_a_backlog_finds_every_match_in_timestamp_order()
         assert_eq!([results.len(), keys.len(), current], [KEYS as usize; 3], "{name}");
         let explained = sql.execute(&format!("EXPLAIN {id};")).await.expect("a description");
         assert_eq!(explained.to_string().contains("repartition"), name != "JAVA", "{name}");
+
+        let join = format!("SELECT t.v FROM {s} s LEFT JOIN {t} t ON s.k = t.k");
+        let pushed = sql.rows(&format!("{join} EMIT CHANGES LIMIT 500;")).await.expect("rows");
+        assert_eq!(pushed.iter().filter(|row| row[0] == 1).count(), 500, "{name}");
     }
 }

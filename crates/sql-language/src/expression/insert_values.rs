@@ -40,7 +40,9 @@ impl Compiler<'_> {
     }
 
     fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
-        if !self.is_standard() && item.any(&|part| matches!(part, Expr::Cast(..))) {
+        let can_wrap =
+            |part: &Expr| matches!(part, Expr::Cast(_, SqlType::Integer | SqlType::Bigint));
+        if !self.is_standard() && item.any(&can_wrap) {
             // Under ksqlDB's rules, a cast to an integer wraps around instead of failing.
             let mut standard = Compiler::new(&[], self.functions, self.settings);
             standard.rules = Rules::Standard;

@@ -32,6 +32,7 @@ use crate::error::{ApiError, SERVER_ERROR};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
+use crate::statements::choices::has_misplaced_key;
 pub(super) use inputs::Inputs;
 use tasks::Tasks;
 
@@ -76,7 +77,12 @@ pub(super) async fn run(
         Arc::new(move |row| output.lock().push_back(row))
     };
     let sources = query.sources().map(str::to_owned).collect();
-    let query = run_blocking(move || engine.client_query(&query, receiver)).await?;
+    let (query, joined, engine) = run_blocking(move || {
+        let joined = engine.joined_sources_to_sample(&query);
+        Ok((engine.client_query(&query, receiver)?, joined, engine))
+    })
+    .await?;
+    let is_copartitioned = !has_misplaced_key(server, &engine, &joined).await;
     let description = ClientQueryDescription {
         columns: query.columns.clone(),
         sources,
@@ -87,7 +93,7 @@ pub(super) async fn run(
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
     let tasks = run_blocking(move || {
-        Tasks::start(query.topology, query.config, &counts, now)
+        Tasks::start(query.topology, query.config, &counts, is_copartitioned, now)
             .map_err(|error| ottla_sql::Error::new(error.message()))
     })
     .await?;

@@ -26,7 +26,7 @@ const DENIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if one of the sources' latest keys is not in the partition to which a query would
 /// write it, because its producer has another partitioner or serializes keys differently.
-pub(super) async fn has_misplaced_key(
+pub(crate) async fn has_misplaced_key(
     server: &Server,
     engine: &Engine,
     sources: &[impl AsRef<Source>],

@@ -48,10 +48,15 @@ impl Engine {
     /// join would read in the partitions that their producers chose.
     pub fn sources_to_sample(&self, statement: &Statement) -> Vec<Arc<Source>> {
         let is_ksqldb = !matches!(statement, Statement::CreateView(_));
-        let Some(query) = statement.query().filter(|query| is_ksqldb && self.is_free_join(query))
-        else {
+        let query = statement.query().filter(|_| is_ksqldb);
+        query.map_or_else(Vec::new, |query| self.joined_sources_to_sample(query))
+    }
+
+    /// Like [`sources_to_sample`](Self::sources_to_sample), for a persistent query or a push query.
+    pub fn joined_sources_to_sample(&self, query: &Query) -> Vec<Arc<Source>> {
+        if !self.is_free_join(query) {
             return Vec::new();
-        };
+        }
         let Ok(planned) = self.planner().plan_for_client(query) else { return Vec::new() };
         let topics: Vec<_> =
             planned.rows.join_inputs().into_iter().flat_map(|join| join.topics).collect();

@@ -7,7 +7,7 @@ use super::{Engine, PullQuery};
 use crate::error::{Error, Result};
 use crate::expression::Settings;
 use crate::parser::quoted;
-use crate::parser::syntax::{Emit, Expr, Query, SourceKind};
+use crate::parser::syntax::{Emit, Expr, Properties, Query, SourceKind};
 use crate::rules::{LANGUAGE_PROPERTY, Language};
 use crate::standard::{self, Plan};
 
@@ -111,15 +111,36 @@ impl Engine {
 }
 
 /// Adds the view to write instead to the error of a persistent ksqlDB query.
-pub(super) fn suggest_view(error: Error, name: &str, query: &Query) -> Error {
+pub(super) fn suggest_view(
+    error: Error,
+    name: &str,
+    properties: &Properties,
+    query: &Query,
+) -> Error {
+    const ONLY_KSQLDB: [&str; 3] = ["TIMESTAMP", "TIMESTAMP_FORMAT", "WRAP_SINGLE_VALUE"];
+    let properties: Vec<_> = properties
+        .iter()
+        .filter(|(key, _)| !ONLY_KSQLDB.contains(&&key[..]))
+        .map(|(key, value)| format!("{key}={}", Expr::Literal(value.clone())))
+        .collect();
+    let with = if properties.is_empty() {
+        String::new()
+    } else {
+        format!(" WITH ({})", properties.join(", "))
+    };
     let name = quoted(name);
-    suggest(error, query, |select| format!("CREATE MATERIALIZED VIEW {name} AS {select};"))
+    suggest(error, query, |select| format!("CREATE MATERIALIZED VIEW {name}{with} AS {select};"))
 }
 
 /// Adds the subscription to write instead to the error of a push query.
 pub(super) fn suggest_subscription(error: Error, query: &Query) -> Error {
-    let limit = query.limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default();
-    suggest(error, query, |select| format!("SUBSCRIBE ({select}){limit};"))
+    // With `ORDER BY`, a limit selects the top rows. Without, it ends the subscription.
+    let (top, end) =
+        if query.order_by.is_empty() { (None, query.limit) } else { (query.limit, None) };
+    let end = end.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default();
+    suggest(error, &Query { limit: top, ..query.clone() }, |select| {
+        format!("SUBSCRIBE ({select}){end};")
+    })
 }
 
 fn suggest(error: Error, query: &Query, statement: impl FnOnce(&str) -> String) -> Error {
@@ -127,7 +148,7 @@ fn suggest(error: Error, query: &Query, statement: impl FnOnce(&str) -> String) 
         return error;
     }
     let emit = query.emit.filter(|emit| *emit == Emit::Final);
-    let select = format!("{:#}", Query { emit, limit: None, ..query.clone() });
+    let select = format!("{:#}", Query { emit, ..query.clone() });
     let statement = statement(&on_one_line(&select));
     let change = if query.window.is_some() {
         ", with GROUP BY DATE_TRUNC(...), TUMBLE, HOP or SESSION in place of the WINDOW clause"
@@ -135,7 +156,7 @@ fn suggest(error: Error, query: &Query, statement: impl FnOnce(&str) -> String) 
         ""
     };
     error.with_hint(format!(
-        "For SQL that ksqlDB lacks, use PostgreSQL's language{change}:\n{statement}"
+        "PostgreSQL's language accepts more queries. Try this statement{change}:\n{statement}"
     ))
 }
 

@@ -9,7 +9,7 @@ use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::Confirmation;
 
-use super::{Engine, InputTopic, RowOutput};
+use super::{Engine, InputTopic, QueryChoices, RowOutput};
 use crate::batch::{Batch, ROWS_MAX};
 use crate::error::Result;
 use crate::executor::collect::Collector;
@@ -49,7 +49,11 @@ impl Engine {
     /// ID.
     pub fn batch_query(&self, plan: &Plan) -> Result<StandardClientQuery> {
         let budget = query_budget(&self.settings, &self.memory_budget)?;
-        let local = LocalQuery::new(plan, &self.environment("")?, &self.settings, &budget)?;
+        let mut environment = self.environment("")?;
+        let choices = QueryChoices::NEW.with_validation_setting(&self.settings);
+        environment.skips_unused_columns =
+            plan.form == QueryForm::Ksqldb && choices.skips_unused_columns;
+        let local = LocalQuery::new(plan, &environment, &self.settings, &budget)?;
         let topics = input_topics(plan);
         let range =
             |topic: &InputTopic| (topic.name.clone(), ScanRange::of_topic(plan, &topic.name));

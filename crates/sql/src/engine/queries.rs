@@ -76,18 +76,22 @@ impl Engine {
         if self.check_existing(kind, name, create.or_replace, create.if_not_exists)? {
             return Ok(StatementOutcome::Done);
         }
+        let suggest = |error| {
+            let is_taken = self.catalog.sources.contains_key(name);
+            let view = if is_taken { format!("{name}_VIEW") } else { name.clone() };
+            suggest_view(error, &view, &create.properties, &create.query)
+        };
         if create.query.limit.is_some() {
-            refuse!(
+            return Err(suggest(Error::new(format!(
                 "CREATE {} AS SELECT statements don't support LIMIT clause.",
                 super::uppercase_name(kind)
-            );
+            ))));
         }
         let time = WithClause::new(&create.properties, false)?.timestamp().map(|time| time.name);
         let id = self.query_id_for(create);
         let (query, sink) = if self.has_run_as_standard(&id, &create.query) {
             self.resume_standard_create(id, create)?
         } else {
-            let suggest = |error| suggest_view(error, name, &create.query);
             let planned =
                 self.plan_query(&id, &create.query, name, time.as_deref()).map_err(suggest)?;
             let sink = self.ksqldb_sink(create, &planned, &id).map_err(suggest)?;
@@ -287,8 +291,9 @@ impl Engine {
             return Ok(StatementOutcome::Query(Box::new(query)));
         }
         let planned = self.plan_query(&id, query, target, None);
-        let mut planned =
-            planned.map_err(|error| suggest_view(error, &format!("{target}_VIEW"), query))?;
+        let mut planned = planned.map_err(|error| {
+            suggest_view(error, &format!("{target}_VIEW"), &Properties::new(), query)
+        })?;
         if planned.rows.kind == SourceKind::Table {
             refuse!(
                 "INSERT INTO can only be used to insert into a stream. The query produces a table."
@@ -309,7 +314,13 @@ impl Engine {
     /// Returns the query ID for `INSERT INTO … SELECT`, which the `QUERY_ID` property can override.
     pub(super) fn insert_query_id(&self, properties: &Properties) -> String {
         let named = property(properties, "QUERY_ID").map(|id| id.to_string().to_uppercase());
-        named.unwrap_or_else(|| format!("INSERTQUERY_{}", self.next_query_number))
+        named.unwrap_or_else(|| {
+            // In a queries file, each view restarts the numbers, on which stored queries depend.
+            let id = format!("INSERTQUERY_{}", self.next_query_number);
+            let numbered = (2..usize::MAX).map(|number| format!("{id}_{number}"));
+            let mut ids = std::iter::once(id.clone()).chain(numbered);
+            ids.find(|id| !self.running.contains_key(id)).expect("some numbered ID is unused")
+        })
     }
 }
 

@@ -14,7 +14,7 @@ use crate::parser::syntax::{Comparison, Expr, Query};
 use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
 use crate::rules::Language;
 use crate::standard::{Operation, Plan, Scan};
-use crate::types::Column;
+use crate::types::{Column, SqlType};
 
 /// Maximum number of key lookups. A query with more keys scans the table instead.
 const LOOKUPS_MAX: usize = 1000;
@@ -154,7 +154,18 @@ impl Engine {
         let planner = self.finite_planner(language);
         let constant = |expression: &Expr, key: &Column| {
             let typed = planner.compiler(&[]).compile_as(expression, &key.kind).ok()?;
-            typed.evaluate(&[]).ok()
+            let value = typed.evaluate(&[]).ok()?;
+            // Zero equals negative zero, and a double can equal several large integers.
+            let is_double = || {
+                let own = planner.compiler(&[]).compile(expression);
+                own.is_ok_and(|own| own.kind == Some(SqlType::Double))
+            };
+            let equals_several_keys = match value {
+                Datum::Double(number) => number == 0.0,
+                Datum::Bigint(_) | Datum::Decimal(_) => is_double(),
+                _ => false,
+            };
+            (!equals_several_keys).then_some(value)
         };
         let mut rows: Vec<Row> = Vec::new();
         for mut found in constraints(&keys, filter, &constant)? {

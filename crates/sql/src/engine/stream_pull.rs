@@ -22,7 +22,7 @@ pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
     add_projection(&mut nodes, planned.values.iter().cloned(), &columns);
     Plan {
         mode: QueryMode::OneTime,
-        form: QueryForm::Relational,
+        form: QueryForm::Ksqldb,
         skipped_times: SkippedTimes::InvalidAndFuture,
         nodes,
         selected: columns.len(),

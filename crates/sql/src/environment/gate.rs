@@ -99,8 +99,9 @@ impl TopicGate {
         {
             next_warning_at.store(now + EXPIRY_WARNING_INTERVAL_MS, Ordering::Relaxed);
             let message = format!(
-                "A result in {} is about to expire: its timestamp is {timestamp}, and the topic's \
-                 retention is {retention_ms} ms. To keep such results, set the topic's retention.ms to -1, \
+                "A result in {} may be about to expire: its timestamp is {timestamp}, and the topic's \
+                 retention is {retention_ms} ms. With a retention of seven days or more, Ottla's brokers keep it for \
+                 seven days from now. To keep such results, set the topic's retention.ms to -1, \
                  or create it with RETENTION_MS=-1.",
                 self.topic
             );

@@ -26,8 +26,8 @@ pub(crate) struct CodecSerde {
     id_header: &'static str,
     /// Whether each column is used, or `None` if all columns are needed.
     used: Option<Vec<bool>>,
-    /// Whether the other columns may be invalid.
-    skips_unused: bool,
+    /// The columns to read from a record that has an invalid value, unless it must be skipped.
+    required: Option<Vec<bool>>,
     /// An empty row that all records share.
     empty: Value,
 }
@@ -38,7 +38,7 @@ impl CodecSerde {
             codec,
             id_header: KEY_HEADER,
             used: None,
-            skips_unused: false,
+            required: None,
             empty: Value::new(RowValue::from(Row::new())),
         })
     }
@@ -48,21 +48,24 @@ impl CodecSerde {
             codec,
             id_header: VALUE_HEADER,
             used: None,
-            skips_unused: false,
+            required: None,
             empty: Value::new(RowValue::from(Row::new())),
         })
     }
 
-    /// Creates a value serde that populates only the used columns.
+    /// Creates a value serde that populates only the used columns. `required` names those of them
+    /// that must be valid, if not all must.
     pub fn for_used_columns(
         codec: CodecRef,
         used: Vec<bool>,
+        required: Option<Vec<bool>>,
         environment: &QueryEnvironment,
     ) -> SerdeRef {
-        let skips_unused = environment.skips_unused_columns;
+        let required =
+            environment.skips_unused_columns.then(|| required.unwrap_or_else(|| used.clone()));
         let used = Some(used);
         let empty = Value::new(RowValue::from(Row::new()));
-        Arc::new(Self { codec, id_header: VALUE_HEADER, used, skips_unused, empty })
+        Arc::new(Self { codec, id_header: VALUE_HEADER, used, required, empty })
     }
 }
 
@@ -99,9 +102,10 @@ impl Serde for CodecSerde {
             (None, None) => self.codec.read_with_id(id, bytes).map(RowValue::from),
             (None, Some(used)) => {
                 let row = self.codec.read_used(id, bytes, used).or_else(|error| {
-                    let recovered =
-                        self.skips_unused.then(|| self.codec.recover_used(id, bytes, used));
-                    recovered.flatten().ok_or(error)
+                    let required = self.required.as_ref();
+                    required
+                        .and_then(|required| self.codec.recover_used(id, bytes, required))
+                        .ok_or(error)
                 });
                 row.map(RowValue::from)
             }

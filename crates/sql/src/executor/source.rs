@@ -77,6 +77,7 @@ impl SourceReader {
             values: CodecSerde::for_used_columns(
                 Arc::clone(&value_codec),
                 used_values,
+                None,
                 environment,
             ),
             value_codec,

@@ -32,7 +32,7 @@ pub enum QueryMode {
 /// The rules that the form of a statement selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryForm {
-    /// A persistent ksqlDB statement: a stateless one, or a stored standard query, in which streams
+    /// A ksqlDB statement: a stateless one, or a stored standard query, in which streams
     /// follow watermarks and look up tables.
     Ksqldb,
     /// A one-time query, a view or a subscription. A stream is a relation that only grows, and

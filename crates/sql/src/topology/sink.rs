@@ -58,11 +58,10 @@ impl TopologyBuilder<'_> {
     /// Builds a relation and applies the final projection.
     fn projected(&self, sink: &Sink<'_>, projection: Projection) -> Result<Flow> {
         let rows = &sink.planned.rows;
-        let used = if is_replaceable(rows) {
-            UsedColumns::all(rows.columns.len())
-        } else {
-            self.used_by(rows, &projection.values)
-        };
+        let mut used = self.used_by(rows, &projection.values);
+        if is_replaceable(rows) {
+            used = used.with_spare_columns(rows.columns.len());
+        }
         let mut flow = match &*rows.step {
             Step::Aggregate(step) => {
                 let groups = Some(Aggregation::new(step));

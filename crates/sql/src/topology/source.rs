@@ -23,7 +23,6 @@ use crate::environment::{DefaultTime, ExtraColumn, RecordParts};
 use crate::processing_errors::UNKNOWN;
 use crate::row::RowValue;
 use crate::stored::SourceRowSerde;
-use crate::types::Column;
 
 /// Returns the name of the state store for an input table.
 pub(super) fn store_name(source: &Source) -> String {
@@ -67,13 +66,19 @@ impl TopologyBuilder<'_> {
 
     /// Reads a topic that has a single source, decoding only the columns in use.
     fn exclusive_records(&self, source: &Source, used: &UsedColumns) -> Result<Stream> {
-        let is_used = |(index, column): (usize, &Column)| {
-            used.contains(index)
-                || source.timestamp.as_ref().is_some_and(|time| time.name == column.name)
+        let columns = |includes: fn(&UsedColumns, usize) -> bool| {
+            let time = source.timestamp.as_ref().map(|time| &time.name);
+            let values = source.value().enumerate();
+            values
+                .map(|(index, column)| includes(used, index) || time == Some(&column.name))
+                .collect()
         };
-        let columns = source.value().enumerate().map(is_used).collect();
-        let codec = self.environment.value_codec(source)?;
-        let values = CodecSerde::for_used_columns(codec, columns, &self.environment);
+        let values = CodecSerde::for_used_columns(
+            self.environment.value_codec(source)?,
+            columns(UsedColumns::contains),
+            Some(columns(UsedColumns::is_required)),
+            &self.environment,
+        );
         self.streams.stream(&source.format.topic[..], self.consumed(source, &[source], values)?)
     }
 

@@ -85,6 +85,7 @@ fn statement_that_a_refusal_suggests_is_accepted() {
         "CREATE STREAM r AS SELECT window_end, COUNT(*) AS n
            FROM TABLE(TUMBLE(TABLE clicks, DESCRIPTOR(ROWTIME), INTERVAL '1' SECOND)) GROUP BY window_start, window_end;",
         "INSERT INTO clicks SELECT * FROM clicks WHERE user_id IN (SELECT id FROM users);",
+        "CREATE OR REPLACE TABLE counts AS SELECT DISTINCT page FROM clicks;",
         "SELECT DISTINCT page FROM clicks EMIT CHANGES LIMIT 3;",
         "SELECT * FROM kept EMIT CHANGES;",
         "SELECT * FROM plain EMIT CHANGES;",
@@ -97,6 +98,59 @@ fn statement_that_a_refusal_suggests_is_accepted() {
         let plan = engine.explain(&parsed[0]).expect(suggested).plan;
         assert!(plan.starts_with("Kind: standard query"), "{plan}");
     }
+}
+
+#[test]
+fn suggestion_keeps_the_topic_and_the_top_rows() {
+    let top = "SELECT page FROM clicks ORDER BY page";
+    for (statement, start) in [
+        (
+            format!("CREATE TABLE r WITH (KAFKA_TOPIC='out', TIMESTAMP='t') AS {top} LIMIT 2;"),
+            "CREATE MATERIALIZED VIEW R WITH (KAFKA_TOPIC='out') AS SELECT",
+        ),
+        (format!("{top} EMIT CHANGES LIMIT 2;"), "SUBSCRIBE (SELECT"),
+    ] {
+        let hint = error_of(&inputs(), &statement).hint.expect(&statement);
+        let suggested = hint.lines().last().expect("a statement");
+        let is_limited = suggested.ends_with("LIMIT 2;") && !suggested.ends_with(") LIMIT 2;")
+            || suggested.ends_with("LIMIT 2);");
+        assert!(suggested.starts_with(start) && is_limited, "{suggested}");
+    }
+}
+
+#[test]
+fn constant_that_equals_several_keys_is_not_looked_up() {
+    let mut engine = inputs();
+    run(
+        &mut engine,
+        "CREATE TABLE doubles AS SELECT CAST(user_id AS DOUBLE) AS k, COUNT(*) AS n FROM clicks GROUP BY CAST(user_id AS DOUBLE);
+         CREATE TABLE longs AS SELECT CAST(user_id AS BIGINT) AS k, COUNT(*) AS n FROM clicks GROUP BY CAST(user_id AS BIGINT);",
+    );
+    for (condition, is_lookup) in [
+        ("doubles WHERE k = 1", true),
+        ("doubles WHERE k = 0", false),
+        ("longs WHERE k = 9007199254740992", true),
+        ("longs WHERE k = 9007199254740992e0", false),
+    ] {
+        let plan = plan_select(&engine, &format!("SELECT n FROM {condition};"), Postgresql);
+        let Ok(SelectPlan::Store(pull)) = plan else { panic!("{condition} reads no store") };
+        assert_eq!(pull.keys.is_some(), is_lookup, "{condition}");
+    }
+}
+
+#[test]
+fn inserts_that_views_separate_in_a_queries_file_have_different_ids() {
+    let mut engine = engine();
+    let insert = "INSERT INTO clicks SELECT * FROM clicks;";
+    let view = |name: &str| format!("CREATE MATERIALIZED VIEW {name} AS SELECT * FROM users;");
+    for statement in [&view("a"), insert, &view("b"), insert] {
+        let parsed = engine.parse(statement).expect(statement).remove(0);
+        let mut planner = engine.clone();
+        planner.set_headless(None);
+        engine.execute_plan(&parsed, &planner.plan(&parsed).expect(statement)).expect(statement);
+    }
+    let inserts = engine.running.keys().filter(|id| id.starts_with("INSERT"));
+    assert!(inserts.eq(["INSERTQUERY_1", "INSERTQUERY_1_2"]), "{:?}", engine.running.keys());
 }
 
 #[test]

@@ -60,3 +60,41 @@ fn fault_that_can_affect_a_used_column_skips_the_record() {
         assert_eq!(rows(format, value, false), [0; 3], "{}", value.escape_ascii());
     }
 }
+
+#[test]
+fn fault_in_an_unused_column_skips_no_row_of_a_table_query_or_a_pull_query() {
+    let value = r#"{"a": 1, "b": "bad"}"#;
+    let with = "WITH (KAFKA_TOPIC='users', VALUE_FORMAT='JSON')";
+    let table = format!("CREATE TABLE t (k STRING PRIMARY KEY, a INT, b INT) {with};");
+    for (filter, count) in [("", 1), ("WHERE a > 0", 1), ("WHERE b IS NULL", 0)] {
+        let mut engine = reporting_engine().0;
+        let query =
+            run(&mut engine, &format!("{table} CREATE TABLE r AS SELECT k, a FROM t {filter};"));
+        let written = output(&query.expect("a query"), [test_record(&("users", b"k", value, 0))]);
+        assert_eq!(written.len(), count, "{filter}");
+    }
+
+    let mut engine = reporting_engine().0;
+    run(&mut engine, &format!("CREATE STREAM s (a INT, b INT) {with};"));
+    let plan = plan_select(&engine, "SELECT a FROM s;", ottla_sql::rules::Language::Ksqldb);
+    let Ok(ottla_sql::engine::SelectPlan::Batch(plan)) = plan else { panic!("no plan") };
+    let mut pull = engine.batch_query(&plan).expect("a query");
+    pull.set_partitions("users", 1);
+    let record = ottla_streams_core::task::InputRecord {
+        topic: "users".into(),
+        partition: 0,
+        offset: 0,
+        timestamp: 0,
+        key: None,
+        value: Some(value.into()),
+        headers: Vec::new(),
+    };
+    let mut count = 0;
+    let mut collect = |rows: Vec<_>| {
+        count += rows.len();
+        Ok(())
+    };
+    pull.process(&[record], None, 0, &mut collect).expect("a record");
+    pull.finish(&mut collect).expect("the end");
+    assert_eq!(count, 1);
+}

@@ -52,11 +52,13 @@ struct RepartitionQueue {
 }
 
 impl Tasks {
-    /// Starts the tasks for source topics with these partition counts.
+    /// Starts the tasks for source topics with these partition counts. Unless the topics are
+    /// co-partitioned, each task reads all of their partitions.
     pub fn start(
         topology: Topology,
         mut config: StreamsConfig,
         counts: &PartitionCounts,
+        is_copartitioned: bool,
         now: i64,
     ) -> Result<Self> {
         // `process` decides when to wait, since a task cannot know the lag of the tasks that feed it.
@@ -70,7 +72,8 @@ impl Tasks {
             repartitions: BTreeMap::new(),
         };
         match TaskPlan::new(&tasks.subtopologies, counts) {
-            Ok(plan) => tasks.start_planned(&plan, counts, now)?,
+            Ok(plan) if is_copartitioned => tasks.start_planned(&plan, counts, now)?,
+            Ok(_) => tasks.start_merged(counts, now)?,
             Err(error) if error.kind() == ErrorKind::Topology => tasks.start_merged(counts, now)?,
             Err(error) => return Err(error),
         }
