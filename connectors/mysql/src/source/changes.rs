@@ -302,9 +302,19 @@ impl Reader {
         if changes.is_empty() {
             return Ok(());
         }
-        if may_be_copy {
-            self.hide_copied_columns(&mut changes, index.is_some());
+        let is_denied = sql.contains(copies::NOT_A_COPY);
+        for table in changes.iter_mut().filter_map(|change| change.table.as_mut()) {
+            let has_changed = if is_denied {
+                copies::forget_filters(table)
+            } else {
+                may_be_copy
+                    && copies::inherit_filters(table, index.is_some(), &self.catalog, &self.config)
+            };
+            if has_changed {
+                self.catalog.set(table);
+            }
         }
+        self.report_copies();
         log.tables.clear();
         log.has_unchecked_columns = true;
         self.invalidate_changed_chunks(&changes);
@@ -328,22 +338,19 @@ impl Reader {
         Ok(())
     }
 
-    /// Applies the column filters and masks of the tables that a new table seems to copy.
-    fn hide_copied_columns(&mut self, changes: &mut [SchemaChange], is_selected: bool) {
-        for table in changes.iter_mut().filter_map(|change| change.table.as_mut()) {
-            let originals =
-                copies::inherit_filters(table, is_selected, &self.catalog, &self.config);
-            let Some(original) = originals.first() else { continue };
-            self.catalog.set(table);
-            let name = &table.name;
-            if self.config.captures(name, &self.catalog) {
-                let message = format!(
-                    "table {name} looks like a copy of {original}, so the same columns are \
-                     excluded or masked"
-                );
-                self.report_skipped(&format!("columns of {name}"), &message);
-            }
+    /// Warns about the tables that hide columns because they seem to copy another table.
+    pub(super) fn report_copies(&self) {
+        const SUBJECT: &str = "copied tables";
+        let tables = copies::describe(&self.catalog, &self.config);
+        if tables.is_empty() {
+            return warnings::resolve(SUBJECT);
         }
+        let hint =
+            format!("to publish them, run ALTER TABLE name COMMENT '{}'", copies::NOT_A_COPY);
+        let tables = tables.join("; ");
+        let message =
+            format!("columns of new tables are excluded or masked: {tables}; hint: {hint}");
+        warnings::warn(SUBJECT, message);
     }
 
     /// Handles row changes that were logged in statement format, which cannot become events.

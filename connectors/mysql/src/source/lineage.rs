@@ -27,6 +27,8 @@ pub struct Lineage {
     pub former_names: Vec<String>,
     /// The names of the columns that were dropped or renamed, which a sink's table still has.
     pub former_columns: Vec<String>,
+    /// Whether the aliases include tables that this table only [may copy](super::copies).
+    pub is_presumed_copy: bool,
 }
 
 impl Lineage {
@@ -59,6 +61,7 @@ impl Lineage {
             ("aliases", self.aliases.to_json()),
             ("formerNames", texts(&self.former_names)),
             ("formerColumns", texts(&self.former_columns)),
+            ("presumedCopy", Json::Boolean(self.is_presumed_copy)),
         ];
         (*self != Lineage::default()).then(|| Json::object(members))
     }
@@ -68,6 +71,7 @@ impl Lineage {
             aliases: json.get("aliases").map(Aliases::from_json).unwrap_or_default(),
             former_names: names(json, "formerNames"),
             former_columns: names(json, "formerColumns"),
+            is_presumed_copy: json.get("presumedCopy") == Some(&Json::Boolean(true)),
         }
     }
 }

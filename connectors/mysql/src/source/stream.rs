@@ -59,6 +59,7 @@ impl Reader {
     pub(super) async fn stream(&mut self, queries: Connection) -> Result<(), ConnectError> {
         self.config.check_topics(self.catalog.names())?;
         self.config.check_hidden_columns(&self.catalog)?;
+        self.report_copies();
         let mut stream = self.open(queries).await?;
         let mut log = StreamState::new(self.dialect());
         self.signals.interrupt();

@@ -26,7 +26,8 @@ const FIRST_SETTINGS: [(&str, &str); 3] = [
 
 /// Statements, each with the table that they change.
 const CHANGES: [(&str, &str); 11] = [
-    ("backup", "CREATE TABLE backup (PRIMARY KEY (id)) AS SELECT id, n, secret FROM t WHERE n > 0"),
+    // The rows could also come from `wide`, so `n` is hidden too.
+    ("backup", "CREATE TABLE backup (PRIMARY KEY (id)) AS SELECT * FROM t WHERE n IS NULL"),
     (
         "t_v2",
         "CREATE TABLE t_v2 (id INT PRIMARY KEY, n INT, secret INT); INSERT INTO t_v2 SELECT * FROM t",
@@ -182,7 +183,7 @@ async fn topics_follow_their_tables(database: Database) {
         pipeline.assert_copied(table).await;
     }
     let status = pipeline.worker.send("GET", "/connectors/srv/status", None).1;
-    assert!(status.contains("inventory.backup looks like a copy of inventory.t,"), "{status}");
+    assert!(status.contains("inventory.backup may be a copy, and hides n, secret;"), "{status}");
     pipeline.assert_remaining_rows_get_no_deletes().await;
     // The later settings exclude no columns.
     pipeline.database.sql("DROP TABLE backup, t_v2");
