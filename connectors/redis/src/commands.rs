@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
-use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::data::{Schema, Value, long_number};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
@@ -111,6 +111,7 @@ fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
     }
     if is_integer(value)
         || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
+        || long_number::text(value).is_some()
     {
         Ok(text(value))
     } else {

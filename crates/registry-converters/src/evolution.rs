@@ -113,9 +113,16 @@ fn is_readable(schema: &ParsedSchema, latest: &ParsedSchema) -> bool {
     compatibility::check(Level::Backward, Policy::Lenient, schema, latest).is_empty()
 }
 
-/// Makes the fields optional for which records with the schema `latest` may have no value.
+/// Makes the fields optional for which records with the schema `latest` may have no value, and
+/// widens the integers that are narrower than there.
 pub fn relaxed(schema: &Schema, latest: &Schema) -> Schema {
     let mut schema = Schema { optional: schema.optional || latest.optional, ..schema.clone() };
+    let is_narrower =
+        matches!((schema.kind, latest.kind), (Kind::Int8 | Kind::Int16 | Kind::Int32, Kind::Int64));
+    if is_narrower && schema.name.is_none() && latest.name.is_none() {
+        schema.kind = Kind::Int64;
+        schema.default = schema.default.as_ref().map(widened);
+    }
     if latest.repeats().is_some() {
         return schema;
     }
@@ -165,6 +172,16 @@ pub fn with_schema(value: &Value, schema: &Arc<Schema>) -> Value {
             let entry = |(key, value): &(Value, Value)| (key.clone(), with_schema(value, element));
             Value::Map(entries.iter().map(entry).collect())
         }
+        _ if schema.kind == Kind::Int64 => widened(value),
+        _ => value.clone(),
+    }
+}
+
+fn widened(value: &Value) -> Value {
+    match *value {
+        Value::Int8(number) => Value::Int64(number.into()),
+        Value::Int16(number) => Value::Int64(number.into()),
+        Value::Int32(number) => Value::Int64(number.into()),
         _ => value.clone(),
     }
 }
@@ -250,6 +267,16 @@ mod tests {
         migrate::<JsonSchema>(Policy::Lenient);
         let text = migrate::<Protobuf>(Policy::Strict);
         assert!(text.contains("total = 3;") && text.contains("count = 6;"), "{text}");
+    }
+
+    #[test]
+    fn an_integer_is_as_wide_as_in_the_latest_version() {
+        let key = |kind| Schema::structure(vec![Field::new("id", Schema::new(kind))]).named("Key");
+        let schema = Arc::new(relaxed(&key(Kind::Int32), &key(Kind::Int64)));
+        assert_eq!(*schema, key(Kind::Int64));
+        let narrow = Struct { schema: Arc::new(key(Kind::Int32)), values: vec![Value::Int32(1)] };
+        let wide = Struct { schema: Arc::clone(&schema), values: vec![Value::Int64(1)] };
+        assert_eq!(with_schema(&Value::Struct(narrow), &schema), Value::Struct(wide));
     }
 
     #[test]

@@ -26,7 +26,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{Removal, Scope};
+use ottla_connect_api::removal::{FORMER_KEY_HEADER, Removal, Scope};
 use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
@@ -88,6 +88,8 @@ struct Plan {
 struct Row {
     event: Event,
     key_schema: Option<Bytes>,
+    /// Whether the key has other fields than the table's current key.
+    is_former_key: bool,
 }
 
 enum Event {
@@ -535,6 +537,10 @@ impl SourceRunner {
                     .clone()
                     .map(|id| RecordHeader { key: KEY_SCHEMA_HEADER.into(), value: Some(id) }),
             );
+            if row.is_former_key {
+                let value = Some(Bytes::from_static(b"true"));
+                headers.push(RecordHeader { key: FORMER_KEY_HEADER.into(), value });
+            }
             records.push(ProducerRecord {
                 topic: plan.topic.clone(),
                 partition: record.partition.or(partition),
@@ -614,7 +620,9 @@ impl Plan {
             Some(event) if is_in_scope => {
                 let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
                 let key_schema = header.and_then(|header| header.value.as_deref());
-                Some(State::Old(Row { event, key_schema: key_schema.map(Bytes::copy_from_slice) }))
+                let key_schema = key_schema.map(Bytes::copy_from_slice);
+                let is_former_key = self.is_former_key(&stored.key);
+                Some(State::Old(Row { event, key_schema, is_former_key }))
             }
             None if is_delete && is_outdated => Some(State::Deleted),
             None if !is_delete && is_refreshed => Some(State::Foreign),
@@ -624,6 +632,14 @@ impl Plan {
         let timestamp = record.timestamp;
         let version = state.map(|state| Version { hash, is_outdated, timestamp, state });
         rows.set(row_hash(&stored.key), &StoredKey { bytes, partition: record.partition }, version);
+    }
+
+    /// Returns true if a stored key has other fields than the table's current key.
+    fn is_former_key(&self, key: &SchemaAndValue) -> bool {
+        let is_known = self.format.as_ref().is_some_and(|(template, _)| template.has_columns());
+        // A converter may have turned the key into a string.
+        let is_struct = matches!(key.value, Value::Struct(_));
+        is_known && is_struct && !KeyShape::of(&self.sample_key).has_same_names(&KeyShape::of(key))
     }
 
     /// Returns the delete for a record of the topic, or `None` if it is not a row of the table.
