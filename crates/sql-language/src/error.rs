@@ -25,7 +25,7 @@ pub struct Error {
     pub state: SqlState,
     /// Human-readable message, without the hint.
     pub message: String,
-    /// What the user could do instead.
+    /// A suggestion for the user.
     pub hint: Option<String>,
 }
 

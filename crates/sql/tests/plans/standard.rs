@@ -1,4 +1,4 @@
-//! What the plan of a stored standard query guarantees.
+//! Guarantees of the plan of a stored standard query.
 
 use super::earlier_release::standard_plan;
 use super::*;

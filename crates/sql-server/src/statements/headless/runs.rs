@@ -41,7 +41,7 @@ impl EarlierRun {
     }
 }
 
-/// What the service had run when this server started.
+/// The queries that the service had run when this server started.
 pub(super) struct EarlierRuns {
     traces: QueryTraces,
     sources: BTreeSet<String>,
