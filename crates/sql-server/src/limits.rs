@@ -19,6 +19,7 @@ const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RETENTION: &str = "retention.ms";
+pub(crate) const RETENTION_FROM_APPEND: &str = "ottla.retention.from.append";
 const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const VALIDATION_MODE: &str = "ottla.schema.validation.mode";
@@ -92,6 +93,7 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     TIMESTAMP_TYPE,
                     CLEANUP_POLICY,
                     RETENTION,
+                    RETENTION_FROM_APPEND,
                     COMPRESSION_TYPE,
                     VALIDATION_MODE,
                 ]
@@ -130,7 +132,8 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     topic
                         .limits
                         .set_compacted(policy.is_some_and(|policy| policy.contains("compact")));
-                    let expires = policy.is_some_and(|policy| policy.contains("delete"));
+                    let expires = policy.is_some_and(|policy| policy.contains("delete"))
+                        && value(entries, RETENTION_FROM_APPEND).is_none_or(|on| on != "true");
                     let retention_ms = effective_limit(entries, RETENTION);
                     topic
                         .limits

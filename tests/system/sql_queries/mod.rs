@@ -18,6 +18,7 @@ mod partitioners;
 mod pull;
 mod push;
 mod restarts;
+mod retention;
 mod scans;
 mod server;
 mod shared_topics;

@@ -206,6 +206,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
          row per key, and debezium applies change events to mirror the source table.",
     ),
     *OTTLA_REMOTE_SNAPSHOT_ENABLE.entry(),
+    *OTTLA_RETENTION_FROM_APPEND.entry(),
     *OTTLA_SCHEMA_VALIDATION_MODE.entry(),
     *PREALLOCATE.entry(),
     *REDPANDA_KEY_SCHEMA_ID_VALIDATION.entry(),
@@ -585,6 +586,17 @@ pub const OTTLA_ICEBERG_MODE: TopicSetting<String> = topic(
     &[],
     "Whether the topic is also written to an Iceberg table: raw stores values as bytes, \
      and schema stores their fields as columns.",
+)
+.typed();
+
+pub const OTTLA_RETENTION_FROM_APPEND: TopicSetting<bool> = topic(
+    "ottla.retention.from.append",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether a local segment is kept for retention.ms after its last record was produced, \
+     even if its timestamps are older.",
 )
 .typed();
 

@@ -154,7 +154,7 @@ impl EffectiveConfig<'_> {
             segment_jitter_ms: self.number(topic::SEGMENT_JITTER_MS),
             segment_index_bytes: self.int(topic::SEGMENT_INDEX_BYTES),
             retention_ms: self.number(topic::RETENTION_MS),
-            append_hold_ms: Some(APPEND_HOLD_MS),
+            append_hold_ms: Some(self.append_hold_ms()),
             retention_bytes: self.number(topic::RETENTION_BYTES),
             flush_messages: self.number(topic::FLUSH_MESSAGES),
             flush_ms: self.number(topic::FLUSH_MS),
@@ -215,6 +215,12 @@ impl EffectiveConfig<'_> {
             let default = setting.key().default.and_then(|default| default.parse().ok());
             default.expect("numeric topic keys have numeric defaults")
         })
+    }
+
+    fn append_hold_ms(&self) -> i64 {
+        let retention_ms = self.number(topic::RETENTION_MS);
+        let is_whole = self.flag(topic::OTTLA_RETENTION_FROM_APPEND) && retention_ms >= 0;
+        if is_whole { retention_ms } else { APPEND_HOLD_MS }
     }
 
     fn flag(&self, setting: TopicSetting<bool>) -> bool {
@@ -372,7 +378,7 @@ mod tests {
 
     /// Compression levels, which need a codec (see above), and settings for the controller,
     /// replication, share groups, tiering, tables and schema validation.
-    const ELSEWHERE: [&str; 34] = [
+    const ELSEWHERE: [&str; 35] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
@@ -396,6 +402,7 @@ mod tests {
         "ottla.iceberg.unavailable.value.placeholder",
         "ottla.iceberg.write.mode",
         "ottla.remote.snapshot.enable",
+        "ottla.retention.from.append",
         "ottla.schema.validation.mode",
         "redpanda.key.schema.id.validation",
         "redpanda.key.subject.name.strategy",

@@ -17,6 +17,7 @@ use ottla_state_topic::REPLICAS;
 
 use super::Session;
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, FORBIDDEN_TOPIC};
+use crate::limits::RETENTION_FROM_APPEND;
 use crate::server::Server;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -194,6 +195,24 @@ async fn check_unchanged(
     Ok(())
 }
 
+/// Returns true if a query's topic must be told to count its retention from the time of writing. A
+/// result keeps its row's timestamp, which may be older than the retention.
+async fn needs_retention_from_append(
+    server: &Server,
+    input: &str,
+    retention_ms: Option<&String>,
+) -> bool {
+    // Ottla's brokers count Kafka's default retention in that way for every topic.
+    const DEFAULT_RETENTION_MS: &str = "604800000";
+    if retention_ms.is_some_and(|ms| ms == DEFAULT_RETENTION_MS || ms.starts_with('-')) {
+        return false;
+    }
+    // Other brokers do not describe the setting, and would reject it.
+    let described =
+        ottla_state_topic::configs(&server.admin, input, &[RETENTION_FROM_APPEND]).await;
+    described.is_ok_and(|configs| configs.contains_key(RETENTION_FROM_APPEND))
+}
+
 /// Creates a source's topic. `input` is the topic of its query's first source.
 async fn create_topic(
     server: &Server,
@@ -219,6 +238,11 @@ async fn create_topic(
         // A negative retention is unlimited.
         let longest = retentions.max_by_key(|retention| retention.cast_unsigned());
         configs.extend(longest.map(|retention| (RETENTION.to_owned(), retention.to_string())));
+    }
+    if let Some(input) = input.filter(|_| source.view.is_none() && policy != "compact")
+        && needs_retention_from_append(server, input, configs.get(RETENTION)).await
+    {
+        configs.insert(RETENTION_FROM_APPEND.to_owned(), "true".to_owned());
     }
     // A query inherits its replication factor. Otherwise, the cluster's default applies.
     let is_explicit = property(properties, "REPLICAS").is_some();
