@@ -28,12 +28,13 @@ async fn continuous_query_that_can_omit_rows_has_one_warning() {
     let causes = ["partitioner", "arrive later"];
     let lookup = |table| format!("SELECT s.k, t.v FROM s JOIN {table} t ON s.k = t.k");
     let tables = "SELECT t.k, u.v FROM t JOIN u ON t.k = u.k";
+    let trusting = "SET 'ksql.repartition.sources'='false';";
     for (statement, expected) in [
         ("CREATE STREAM a AS SELECT * FROM s;".to_owned(), [false; 2]),
-        (format!("CREATE STREAM b AS {};", lookup("t")), [true, true]),
+        (format!("{trusting} CREATE STREAM b AS {};", lookup("t")), [true, true]),
         (format!("CREATE STREAM c AS {};", lookup("other")), [false, true]),
-        (format!("CREATE TABLE d AS {tables};"), [true, false]),
-        (format!("SET 'ksql.repartition.sources'='true'; CREATE TABLE e AS {tables};"), [false; 2]),
+        (format!("{trusting} CREATE TABLE d AS {tables};"), [true, false]),
+        (format!("CREATE TABLE e AS {tables};"), [false; 2]),
         (format!("{} EMIT CHANGES LIMIT 0;", lookup("t")), [true, true]),
         (format!("{};", lookup("t")), [false; 2]),
     ] {

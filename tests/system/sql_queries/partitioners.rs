@@ -105,3 +105,29 @@ async fn stream_table_join_over_a_backlog_finds_every_match_in_timestamp_order()
         assert_eq!(pushed.iter().filter(|row| row[0] == 1).count(), 500, "{name}");
     }
 }
+
+#[tokio::test]
+async fn join_that_precedes_its_records_finds_every_match() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "S", 4).await;
+    create(&sql, "TABLE", "T", 4).await;
+    let join = "AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;";
+    let id = sql.start_query(&format!("CREATE STREAM j {join}")).await.expect("startup succeeds");
+    fill(&sql, "T", (crc32, 4), &[(0, 1)]).await;
+    fill(&sql, "S", (partition_for_key, 4), &[(1, 0)]).await;
+    sql.wait_until_idle(&id, &["S".to_owned(), "T".to_owned()]).await.expect("an idle query");
+    assert_eq!(sql.consume("J").await.expect("the results").len(), KEYS as usize);
+}
+
+#[tokio::test]
+async fn empty_topics_of_queries_are_not_repartitioned() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "RAW", 4).await;
+    let inputs = "CREATE STREAM s AS SELECT * FROM raw;
+                  CREATE TABLE t AS SELECT k, COUNT(*) AS v FROM raw GROUP BY k;";
+    sql.execute(inputs).await.expect("two queries");
+    let join = "CREATE STREAM j AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;";
+    let id = sql.start_query(join).await.expect("startup succeeds");
+    let explained = sql.execute(&format!("EXPLAIN {id};")).await.expect("a description");
+    assert!(!explained.to_string().contains("repartition"), "{explained}");
+}

@@ -32,7 +32,7 @@ use crate::error::{ApiError, SERVER_ERROR};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
-use crate::statements::choices::has_misplaced_key;
+use crate::statements::choices::have_default_placement;
 pub(super) use inputs::Inputs;
 use tasks::Tasks;
 
@@ -82,7 +82,7 @@ pub(super) async fn run(
         Ok((engine.client_query(&query, receiver)?, joined, engine))
     })
     .await?;
-    let is_copartitioned = !has_misplaced_key(server, &engine, &joined).await;
+    let is_copartitioned = have_default_placement(server, &engine, &joined).await;
     let description = ClientQueryDescription {
         columns: query.columns.clone(),
         sources,

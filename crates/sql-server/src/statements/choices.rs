@@ -1,8 +1,10 @@
 //! Asks the cluster for the facts that a new ksqlDB query depends on: how the keys of a join's sources
 //! are partitioned, and whether transactions are allowed.
 //!
-//! A statement does not fail if the cluster gives no answer. Its query reports both problems too.
+//! A statement does not fail if the cluster gives no answer. Its join is then repartitioned, and its
+//! query reports denied transactions.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,51 +23,76 @@ use crate::views::offsets::Offsets;
 
 /// Limits the wait for an unavailable partition or an open transaction.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A sample shows the default partitioner if another one would agree with it less often than this.
+const CONCLUSIVE_ODDS: i64 = 1000;
 /// A denial arrives at once, whereas the first transaction coordinator can take long to start.
 const DENIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns true if one of the sources' latest keys is not in the partition to which a query would
-/// write it, because its producer has another partitioner or serializes keys differently.
-pub(crate) async fn has_misplaced_key(
+/// Returns true if a sample shows that each source's keys are in the partitions to which a query
+/// would write them. A producer may have another partitioner or serialize keys differently, so a
+/// topic with too few keys proves nothing, unless a query writes it.
+pub(crate) async fn have_default_placement(
     server: &Server,
     engine: &Engine,
     sources: &[impl AsRef<Source>],
 ) -> bool {
-    if sources.is_empty() {
-        return false;
+    let mut samples: Vec<_> =
+        sources.iter().filter_map(|source| KeySample::new(engine, source.as_ref())).collect();
+    if samples.is_empty() {
+        return true;
     }
-    let codecs: Vec<_> =
-        sources.iter().filter_map(|source| key_codec(engine, source.as_ref())).collect();
-    let topics: Vec<_> = codecs.iter().map(|(topic, _)| *topic).collect();
+    let topics: Vec<_> = samples.iter().map(|sample| &*sample.source.format.topic).collect();
     let client = server.config.client.clone();
     let config = ConsumerConfig { client, ..ConsumerConfig::new("", None) };
     let mut positions = Offsets::new();
-    let mut is_found = false;
-    let sample =
-        read_tails(&server.admin, &config, &topics, &mut positions, |record, key, count| {
-            for (_, codec) in codecs.iter().filter(|(topic, _)| **topic == *record.topic) {
-                // The query skips a record whose key it cannot read.
-                is_found |= rewrite(codec, key)
-                    .is_some_and(|key| partition_for_key(&key, count) != record.partition);
-            }
-        });
-    let outcome = tokio::time::timeout(SAMPLE_TIMEOUT, sample).await;
+    let read = read_tails(&server.admin, &config, &topics, &mut positions, |record, key, count| {
+        for sample in samples.iter_mut().filter(|each| each.source.format.topic == *record.topic) {
+            sample.add(key, record.partition, count);
+        }
+    });
+    let outcome = tokio::time::timeout(SAMPLE_TIMEOUT, read).await;
     if !matches!(outcome, Ok(Ok(()))) {
         tracing::warn!(?topics, ?outcome, "cannot sample all keys of a new join");
     }
-    is_found
+    samples.iter().all(KeySample::has_default_placement)
 }
 
-/// Returns a source's topic and the codec for its keys, which does not use the schema registry.
-fn key_codec<'s>(engine: &Engine, source: &'s Source) -> Option<(&'s str, CodecRef)> {
-    let format = &source.format;
-    let columns: Vec<_> = source.key().map(|key| (key.name.clone(), key.kind.clone())).collect();
-    let layout = Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: "" };
-    Some((&format.topic, codec(&format.key, &layout, &engine.schemas).ok()?))
+/// The evidence about the partitioner of a source's producers.
+struct KeySample<'s> {
+    source: &'s Source,
+    codec: CodecRef,
+    /// Distinct keys that are in their default partitions.
+    placed: BTreeSet<Bytes>,
+    /// The odds against another partitioner putting all of these keys there.
+    odds: i64,
+    has_misplaced_key: bool,
 }
 
-fn rewrite(codec: &CodecRef, key: &Bytes) -> Option<Bytes> {
-    codec.write(&codec.read(key).ok()?).ok()
+impl<'s> KeySample<'s> {
+    /// Returns `None` if the keys cannot be read without the schema registry.
+    fn new(engine: &Engine, source: &'s Source) -> Option<Self> {
+        let format = &source.format;
+        let columns: Vec<_> =
+            source.key().map(|key| (key.name.clone(), key.kind.clone())).collect();
+        let layout =
+            Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: "" };
+        let codec = codec(&format.key, &layout, &engine.schemas).ok()?;
+        Some(Self { source, codec, placed: BTreeSet::new(), odds: 1, has_misplaced_key: false })
+    }
+
+    fn add(&mut self, key: &Bytes, partition: i32, partition_count: i32) {
+        // The query skips a record whose key it cannot read.
+        let Ok(key) = self.codec.read(key).and_then(|key| self.codec.write(&key)) else { return };
+        if partition_for_key(&key, partition_count) != partition {
+            self.has_misplaced_key = true;
+        } else if self.odds < CONCLUSIVE_ODDS && self.placed.insert(key) {
+            self.odds *= i64::from(partition_count);
+        }
+    }
+
+    fn has_default_placement(&self) -> bool {
+        !self.has_misplaced_key && (self.source.query.is_some() || self.odds >= CONCLUSIVE_ODDS)
+    }
 }
 
 /// Rejects an exactly-once query if the cluster denies its transactional IDs.

@@ -99,8 +99,8 @@ pub(super) async fn build_command(
                 let message = format!("Could not read the versions of the key schema: {reason}");
                 ApiError::for_statement(message, &parsed.text)
             })?;
-        if choices::has_misplaced_key(server, &engine, &joined).await {
-            engine.set_misplaced_key();
+        if !choices::have_default_placement(server, &engine, &joined).await {
+            engine.distrust_placement();
         }
         let deletes_leftovers = engine.deletes_leftovers(&parsed.statement);
         let mut dry_run = engine.clone();

@@ -67,10 +67,10 @@ impl Engine {
         sources
     }
 
-    /// Notes that one of the [`sources_to_sample`](Self::sources_to_sample) has a key in another
-    /// partition than the one to which a query would write it.
-    pub fn set_misplaced_key(&mut self) {
-        self.context.has_misplaced_key = true;
+    /// Notes that one of the [`sources_to_sample`](Self::sources_to_sample) may have keys in other
+    /// partitions than those to which a query would write them.
+    pub fn distrust_placement(&mut self) {
+        self.context.may_have_misplaced_keys = true;
     }
 
     /// Returns true if neither a setting nor an earlier run decides whether a join is repartitioned.
@@ -91,7 +91,7 @@ impl Engine {
             let joined = sources.iter().filter(|source| topics.contains(&&source.format.topic));
             BTreeSet::from_iter(joined.map(|source| self.partition_count(source))).len() > 1
         };
-        self.context.has_misplaced_key
+        self.context.may_have_misplaced_keys
             || planned.rows.join_inputs().iter().any(has_different_counts)
     }
 

@@ -16,8 +16,8 @@ pub(super) struct PlanningContext {
     pub rules: Rules,
     /// The choices with which the statement's query has run, or `None` if it is new.
     pub choices: Option<QueryChoices>,
-    /// Whether a sample has shown that a joined source was partitioned in another way.
-    pub has_misplaced_key: bool,
+    /// Whether a sample has failed to show that the joined sources have the default partitioner.
+    pub may_have_misplaced_keys: bool,
     /// Whether an earlier release has run the statement from a queries file.
     pub is_from_earlier_release: bool,
     /// Present if the statement was accepted before. Checks added by later releases must not

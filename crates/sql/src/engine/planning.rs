@@ -128,7 +128,7 @@ impl Engine {
             version: PlanVersion::V1,
             rules: Rules::Legacy,
             choices: Some(QueryChoices::default()),
-            has_misplaced_key: false,
+            may_have_misplaced_keys: false,
             is_from_earlier_release: false,
             replay: Some(Replay::default()),
         };
@@ -198,7 +198,7 @@ impl Engine {
             version: plan.version,
             rules: plan.rules,
             choices: plan.query.as_ref().map(|query| query.choices),
-            has_misplaced_key: false,
+            may_have_misplaced_keys: false,
             is_from_earlier_release: false,
             replay: Some(replay.unwrap_or_default()),
         };

@@ -173,7 +173,7 @@ fn joins_with_a_misplaced_key_do_not_depend_on_the_partitioners() {
             let salted = [input.topic.as_bytes(), input.key.as_ref().expect("a key")].concat();
             input.partition = Some(partition_for_key(&salted, 4));
         }
-        setup.engine.set_misplaced_key();
+        setup.engine.distrust_placement();
         let query = setup.query(select, PlanVersion::LATEST);
         let results =
             setup.compare(&query).unwrap_or_else(|difference| panic!("{select}: {difference}"));
