@@ -148,7 +148,8 @@ fn suggest(error: Error, query: &Query, statement: impl FnOnce(&str) -> String) 
         return error;
     }
     let emit = query.emit.filter(|emit| *emit == Emit::Final);
-    let select = format!("{:#}", Query { emit, ..query.clone() });
+    // A view chooses its own key.
+    let select = format!("{:#}", Query { emit, partition_by: None, ..query.clone() });
     let statement = statement(&on_one_line(&select));
     let change = if query.window.is_some() {
         ", with GROUP BY DATE_TRUNC(...), TUMBLE, HOP or SESSION in place of the WINDOW clause"

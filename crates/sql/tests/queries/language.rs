@@ -81,6 +81,7 @@ fn statement_that_a_refusal_suggests_is_accepted() {
         "CREATE TABLE r AS SELECT a.id, b.id FROM users a JOIN users b ON a.name = b.name;",
         "CREATE TABLE r AS SELECT * FROM kept;",
         "CREATE STREAM r AS SELECT * FROM plain;",
+        "CREATE STREAM r AS SELECT page, n FROM kept PARTITION BY n;",
         "CREATE STREAM r AS WITH c AS (SELECT * FROM clicks) SELECT page FROM c UNION ALL SELECT page FROM c;",
         "CREATE STREAM r AS SELECT window_end, COUNT(*) AS n
            FROM TABLE(TUMBLE(TABLE clicks, DESCRIPTOR(ROWTIME), INTERVAL '1' SECOND)) GROUP BY window_start, window_end;",
@@ -186,5 +187,26 @@ fn key_lookup_reads_the_store_in_both_languages() {
             let plan = plan_select(&engine, select, requested).expect(select);
             assert!(matches!(plan, SelectPlan::Store(pull) if pull.keys.is_some()), "{select}");
         }
+    }
+}
+
+#[test]
+fn view_rejects_a_grace_period_that_its_watermarks_would_cut_short() {
+    let mut engine = inputs();
+    run(
+        &mut engine,
+        "CREATE STREAM timed (k INT, t TIMESTAMP, WATERMARK FOR t AS t - INTERVAL '1' MINUTE)
+           WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
+    );
+    let view = |grace: &str, emit: &str| {
+        format!(
+            "CREATE MATERIALIZED VIEW r AS SELECT a.k, b.t FROM timed a
+               JOIN timed b WITHIN 1 HOUR GRACE PERIOD {grace} ON a.k = b.k {emit};"
+        )
+    };
+    let error = error_of(&engine, &view("61 SECONDS", "EMIT FINAL"));
+    assert!(error.to_string().contains("GRACE PERIOD is 61000 ms"), "{error}");
+    for statement in [view("60 SECONDS", "EMIT FINAL"), view("61 SECONDS", "")] {
+        engine.explain(&engine.parse(&statement).expect(&statement)[0]).expect(&statement);
     }
 }
