@@ -76,11 +76,13 @@ fn is_named_after(name: &TableName, original: &TableName) -> bool {
         text.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty())
     }
     let table = name.table.to_lowercase();
-    let Some((before, after)) = table.split_once(&original.table.to_lowercase()) else {
-        return false;
-    };
+    let original_table = original.table.to_lowercase();
     let is_copy_word = |word: &str| COPY_WORDS.contains(&word);
-    words(before).chain(words(after)).all(is_copy_word)
+    // The name can also occur inside an added word, as in `temp_emp`.
+    let is_rest_added = |(start, found): (usize, &str)| {
+        words(&table[..start]).chain(words(&table[start + found.len()..])).all(is_copy_word)
+    };
+    table.match_indices(&original_table).any(is_rest_added)
         && (name.database == original.database
             || words(&name.database.to_lowercase()).any(is_copy_word))
 }
@@ -153,6 +155,8 @@ mod tests {
                 assert_eq!(found, expected, "{key}: {table}");
             }
         }
+        let name = |table: &str| TableName { database: "d".into(), table: table.into() };
+        assert!(is_named_after(&name("temp_emp"), &name("emp")));
         let included = ("column.include.list", "d.users.name");
         assert!(!is_recognized(included, "tmp (id, name, city, ssn)", true));
     }
