@@ -358,7 +358,9 @@ impl Writer {
                 self.push(&row, record).await?;
             }
             RecordEffect::Deletion => {
-                if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key) {
+                if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key)
+                    && !upserts.keys.schemas().deletes_current_key(record)
+                {
                     let key = upserts.keys.digest(key);
                     upserts.unchanged.delete(key, record, &upserts.keys);
                     upserts.keys.delete(key);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::FORMER_KEY_HEADER;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::routing::{Sharing, TopicRouting};
 
@@ -88,6 +89,10 @@ impl Routes {
         index: usize,
     ) -> Result<Option<Change<'a>>, WriteError> {
         let original = &batch.records[index];
+        // A table has one row for all encodings of a key, and a delete could cascade.
+        if original.headers.iter().any(|header| header.key == FORMER_KEY_HEADER) {
+            return Ok(None);
+        }
         let position = &batch.positions[index];
         let (operation, record) = match config.debezium {
             Some(reader) => {

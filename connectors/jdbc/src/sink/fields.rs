@@ -109,6 +109,22 @@ impl SinkColumn {
         self.integer_bits.is_some_and(|bits| !matches!(number >> (bits - 1), 0 | -1))
     }
 
+    /// Returns true if a value is known not to be of the column's type, as with an integer key after
+    /// the column has become a UUID.
+    pub fn cannot_hold(&self, value: &Value) -> bool {
+        const INTEGERS: [&str; 5] = ["smallint", "mediumint", "int", "integer", "bigint"];
+        const UUID_DIGITS: usize = 32;
+        let kind = self.kind.split(['(', ' ']).next().unwrap_or_default();
+        match value {
+            Value::String(text) if kind == "uuid" => {
+                text.bytes().filter(u8::is_ascii_hexdigit).count() != UUID_DIGITS
+            }
+            Value::String(text) => INTEGERS.contains(&kind) && text.trim().parse::<f64>().is_err(),
+            Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_) => kind == "uuid",
+            _ => false,
+        }
+    }
+
     /// Returns a copy of a key column that an update assigns to.
     pub fn as_assigned(&self) -> SinkColumn {
         SinkColumn { is_key: false, ..self.clone() }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::FORMER_KEY_HEADER;
 
 use super::changes::{Change, Operation};
 use super::config::SinkConfig;
@@ -61,7 +60,6 @@ impl TableCache {
         };
         let CachedColumns { topic, schemas: [key, value], columns } = self.known.get(table)?;
         (*topic == record.topic
-            && !is_for_former_key(change)
             && same(key, &record.key.schema)
             && same(value, &record.value.schema)
             && outgrown(columns, change).next().is_none())
@@ -69,7 +67,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist, or of a former key whose columns it lacks.
+    /// a delete from a table that does not exist.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -97,10 +95,6 @@ impl TableCache {
             omit_undeclared(table, &existing, &mut columns);
         }
         if change.operation == Operation::Delete && lacks_key(&existing, &columns) {
-            if is_for_former_key(change) {
-                self.existing.insert(table.clone(), existing);
-                return Ok(None);
-            }
             // The column may have been renamed since the table was cached.
             existing = editor.look_up().await?;
             if lacks_key(&existing, &columns) {
@@ -238,12 +232,6 @@ pub fn find<'a>(
 fn lacks_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
     let is_missing = |column: &SinkColumn| column.is_key && find(existing, &column.name).is_none();
     !existing.is_empty() && columns.iter().any(is_missing)
-}
-
-/// Returns true if a source only removes a key with former column names from its topic. That record
-/// can overtake or follow the row's current records, which may be in another partition.
-fn is_for_former_key(change: &Change<'_>) -> bool {
-    change.record.headers.iter().any(|header| header.key == FORMER_KEY_HEADER)
 }
 
 /// Maps the one key field that has no column to the one primary key column that has no field.

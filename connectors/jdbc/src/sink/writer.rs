@@ -368,7 +368,8 @@ impl<D: SinkDialect> Writer<D> {
         flush(connection, quotes, waiting).await
     }
 
-    /// Converts a record to a single-row run. Returns `None` for an update with no column to write.
+    /// Converts a record to a single-row run. Returns `None` for an update with no column to write,
+    /// and for a delete whose key no row can have.
     fn run_of(
         &self,
         change: &Change<'_>,
@@ -400,6 +401,12 @@ impl<D: SinkDialect> Writer<D> {
             ottla_connect_warnings::skipped(&message, &message);
         }
         let action = if is_deletion {
+            // The database would reject the value instead of finding no row.
+            let is_foreign =
+                |key: &SinkColumn| key.cannot_hold(&key.unquoted(fields::value(key, record)));
+            if columns.iter().any(is_foreign) {
+                return Ok(None);
+            }
             Action::Delete
         } else if is_partial && columns.iter().all(|column| column.is_key) {
             return Ok(None);

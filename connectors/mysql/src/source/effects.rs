@@ -33,9 +33,9 @@ pub enum ColumnChange {
 /// A change to the record keys of a table's rows, from the mildest to the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyChange {
-    /// Every key keeps its values.
+    /// Every key stays the same.
     Kept,
-    /// The same columns may have new values or types.
+    /// The same columns may have new names, values or types.
     Rewritten,
     /// The key has other columns, so an old key does not show which new key replaces it.
     Redefined,
@@ -55,7 +55,7 @@ impl Effect {
         }
         let changes = old.iter().zip(new).map(|(old, new)| match self.on_column(new) {
             None if old == new => KeyChange::Kept,
-            Some(ColumnChange::Renamed(former)) if is_same(former, old) => KeyChange::Kept,
+            Some(ColumnChange::Renamed(former)) if is_same(former, old) => KeyChange::Rewritten,
             Some(ColumnChange::Rewritten) if old == new => KeyChange::Rewritten,
             _ => KeyChange::Redefined,
         });
@@ -287,8 +287,9 @@ mod tests {
     fn renamed_and_rewritten_keys_are_not_redefined() {
         use KeyChange::{Kept, Redefined, Rewritten};
         for (clauses, old, new, expected) in [
-            ("RENAME COLUMN ID TO k", "id", "k", Kept),
-            ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", Kept),
+            ("RENAME COLUMN ID TO k", "id", "k", Rewritten),
+            ("RENAME COLUMN a TO k", "id", "id", Kept),
+            ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", Rewritten),
             ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", Rewritten),
             ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", Rewritten),
             ("CHANGE id k CHAR(9)", "id", "k", Redefined),

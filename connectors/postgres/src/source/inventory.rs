@@ -31,7 +31,7 @@ struct Entry {
     state: State,
     /// The tables that store the rows, by their IDs.
     files: BTreeMap<u32, Part>,
-    /// A hash of the primary key's column numbers; 0 without a primary key.
+    /// A hash of the primary key's column numbers and types; 0 without a primary key.
     primary_key: u16,
     /// The hash of each column's name, in the order of their numbers; 0 if it is not captured.
     names: Vec<u16>,
@@ -82,8 +82,6 @@ pub struct Difference {
     /// The table or the partitions that have a new file, after `VACUUM FULL`, `SET LOGGED` or a
     /// truncation. The stream does not report the truncation of a partition under its root's name.
     pub refiled: Vec<u32>,
-    /// Whether a column of the record keys has a new name.
-    pub has_renamed_key: bool,
 }
 
 /// The state of the database at one moment.
@@ -337,7 +335,7 @@ impl Reading<'_> {
             });
         let parts = self.relations.with_partitions(table).into_iter();
         let primary = table.columns.iter().filter(|column| column.is_primary);
-        let primary: Vec<u8> = primary.flat_map(|column| column.number.to_le_bytes()).collect();
+        let primary: Vec<u8> = primary.flat_map(key_column_bytes).collect();
         Entry {
             primary_key: if primary.is_empty() {
                 0
@@ -408,7 +406,9 @@ impl Reading<'_> {
             let index = usize::from(column.number) - 1;
             old.names.get(index).is_some_and(|old| *old != 0 && *old != name_hash(&column.name))
         };
-        difference.has_renamed_key = self.key_columns(table).any(is_renamed);
+        if self.key_columns(table).any(is_renamed) {
+            return Some(Change::Replaced);
+        }
         let is_converted = is_rewritten && old.value_version != new.value_version;
         (is_converted || table.columns.iter().any(has_unsent_values)).then_some(Change::Altered)
     }
@@ -457,6 +457,18 @@ impl Entry {
             hashes.map(|hash| format!("{hash:04x}")).collect::<Vec<_>>().concat().into(),
         ])
     }
+}
+
+/// Describes a key column. Some changes of its type rewrite no row but change every record key, as
+/// from `numeric(9, 2)` to `numeric`. The length of a string changes none.
+fn key_column_bytes(column: &StoredColumn) -> Vec<u8> {
+    const TEXT_AND_VARCHAR: [u32; 2] = [25, 1043];
+    let mut bytes = column.number.to_le_bytes().to_vec();
+    if !TEXT_AND_VARCHAR.contains(&column.type_id) {
+        bytes.extend(column.type_id.to_le_bytes());
+        bytes.extend(column.type_modifier.to_le_bytes());
+    }
+    bytes
 }
 
 /// FNV-1a. The hashes are stored, so the function must never change.

@@ -41,6 +41,8 @@ pub struct StoredColumn {
     pub number: u16,
     pub name: String,
     pub type_id: u32,
+    /// The encoded length, precision or scale, or -1.
+    pub type_modifier: i32,
     /// The last transaction that altered the column.
     pub version: u32,
     /// Whether a unique index has the column.
@@ -171,6 +173,7 @@ fn parse_column(column: &Json) -> Option<StoredColumn> {
         number: number(column.get("number")?)?,
         name: text(column, "name")?,
         type_id: number(column.get("type")?)?,
+        type_modifier: number(column.get("modifier")?)?,
         version: number(column.get("version")?)?,
         is_unique: flag(column, "unique"),
         is_primary: flag(column, "primary"),

@@ -29,6 +29,7 @@ CROSS JOIN LATERAL (
       'number', a.attnum,
       'name', a.attname,
       'type', a.atttypid::bigint,
+      'modifier', a.atttypmod,
       'version', a.xmin::text::bigint,
       'unique', a.attnum = ANY (unique_numbers),
       'primary', a.attnum = ANY (primary_numbers),

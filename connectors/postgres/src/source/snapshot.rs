@@ -68,8 +68,6 @@ impl Reader {
         // The topics may have rows from an earlier attempt or from before a gap. Those of a new
         // connector are somebody else's.
         let mut replaces = self.position.is_some();
-        // The stream does not delete the keys that have a column's former name.
-        let marks = replaces && self.config.cdc.derives_deletes;
         let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
         if mode == SnapshotMode::InitialOnly {
             let lsn = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
@@ -157,8 +155,7 @@ impl Reader {
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
             self.position = Some(position.clone());
             let replaces = replaces && self.config.cdc.derives_deletes;
-            let copied =
-                self.snapshot_tables(queries, &position, marks || replaces, replaces).await;
+            let copied = self.snapshot_tables(queries, &position, replaces).await;
             self.snapshot_failures.check(copied)?;
         }
         queries.query("COMMIT").await.map_err(failed(action))?;
@@ -245,13 +242,11 @@ impl Reader {
         Ok(Some(slot))
     }
 
-    /// Emits all rows. With `marks`, the keys that have other columns are deleted first. With
-    /// `replaces`, the rows that only the topics have are then deleted.
+    /// Emits all rows. With `replaces`, the rows that only the topics have are then deleted.
     async fn snapshot_tables(
         &mut self,
         queries: &mut Connection,
         position: &Position,
-        marks: bool,
         replaces: bool,
     ) -> Result<(), ConnectError> {
         let action = "cannot read the definitions of the tables";
@@ -266,7 +261,7 @@ impl Reader {
             facts.aliases = self.tracking.lineage.aliases_of(&definition.schema, &definition.name);
             tables.push((self.events_of(&facts, Stage::Snapshot)?, facts));
         }
-        if marks {
+        if replaces {
             self.add_snapshot_removals(&tables, Scope::Mark, position).await;
         }
         let mut waiting: Option<PendingRow> = None;

@@ -379,9 +379,6 @@ impl Storage<'_> {
                 self.was_unlogged().await?
             };
         }
-        if difference.has_renamed_key && deletes && !replaces {
-            self.report_old_keys().await?;
-        }
         if replaces || difference.change.is_some() {
             let refresh = if replaces && deletes { Refresh::Replace } else { Refresh::Add };
             return Ok(vec![(refresh, None)]);
@@ -396,24 +393,6 @@ impl Storage<'_> {
             }
         }
         Ok(refreshes)
-    }
-
-    /// Warns that the rows remain under a key column's old name. Their deletes would also remove the
-    /// live rows from a database whose column still has that name.
-    async fn report_old_keys(&mut self) -> Result<(), PgError> {
-        let (schema, name) = &self.table.name;
-        let any_row =
-            format!("SELECT EXISTS (SELECT FROM {}.{})", identifier(schema), identifier(name));
-        if self.value(&any_row).await?.is_none_or(|has_rows| has_rows == "t") {
-            let message = format!(
-                "a key column of {schema}.{name} was renamed, so compacted topics, Iceberg tables \
-                 and key-value stores also keep its rows under their old keys; hint: rename the \
-                 column in the JDBC sinks' tables, then restart the connector once with \
-                 snapshot.mode=always"
-            );
-            warnings::skipped(&message, &message);
-        }
-        Ok(())
     }
 
     /// Returns true if a partition with a new file is known not to have lost rows: a row from before

@@ -167,3 +167,27 @@ fn json_and_protobuf_keys_are_compared_without_their_schema_id() {
         assert_eq!(is_same_key(SchemaType::Protobuf, keys), expected);
     }
 }
+
+#[test]
+fn the_delete_of_a_renamed_protobuf_key_spares_the_row_of_the_current_key() {
+    for (field, data, reason) in [
+        ("k = 1", [0, 8, 7], "renamed"),
+        ("k = 1", [0, 8, 8], "redefined"),
+        ("k = 2", [0, 16, 7], "renamed"),
+    ] {
+        let mut fixture = Fixture::new(Mode::Raw, WriteMode::Upsert);
+        let [old, new] = [("id = 1", [0, 8, 7]), (field, data)].map(|(field, data)| {
+            let schema = format!(r#"syntax = "proto3"; message Key {{ int32 {field}; }}"#);
+            [&fixture.register(SchemaType::Protobuf, &schema), &data[..]].concat()
+        });
+        fixture.set_key_schemas();
+        let row = |offset, key| Record { offset, key, value: Some(b"v"), ..Record::default() };
+        let headers = vec![(&b"__ottla.former.key"[..], Some(reason.as_bytes()))];
+        let delete = Record { value: None, headers, ..row(2, Some(&old[..])) };
+        for record in [row(0, Some(&old[..])), row(1, Some(&new[..])), delete] {
+            fixture.append(&record).unwrap();
+        }
+        fixture.commit();
+        assert_eq!(fixture.rows().len(), 1, "{field}, {reason}");
+    }
+}

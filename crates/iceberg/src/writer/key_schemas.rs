@@ -13,6 +13,10 @@ use ottla_registry::schema::avro::AvroSchema;
 use ottla_registry::schema::avro::binary::{Node, Reader, TopLevelBytes, Value};
 
 use crate::files::digest;
+use crate::record::Record;
+
+/// The header with which a change data capture source deletes a key that has former column names.
+const RENAMED_KEY_HEADER: (&[u8], Option<&[u8]>) = (b"__ottla.former.key", Some(b"renamed"));
 
 /// The Avro attributes that change what a value means, such as the unit of a timestamp.
 const MEANING: [&str; 3] = ["logicalType", "scale", "connect.name"];
@@ -29,6 +33,25 @@ impl KeySchemas {
             Some(content) => !digest(&content),
             None => digest(key),
         }
+    }
+
+    /// Returns true if a record deletes a former key that is equal to the row's current key, because
+    /// Protobuf data has no field names. The row's records can be in another partition, so the delete
+    /// could follow them.
+    pub fn deletes_current_key(&self, record: &Record<'_>) -> bool {
+        let has_current_numbers = || {
+            let framed = Framed::read(None, record.key?)?;
+            let (indexes, _) = framed.message()?;
+            let numbers = |id: &SchemaId| match self.0.get(id)? {
+                ParsedSchema::Protobuf(schema) => {
+                    let message = schema.message_at(&indexes)?;
+                    Some(Vec::from_iter(message.fields().map(|field| field.number())))
+                }
+                _ => None,
+            };
+            Some(numbers(&framed.id)? == numbers(self.0.keys().max()?)?)
+        };
+        record.headers.contains(&RENAMED_KEY_HEADER) && has_current_numbers() == Some(true)
     }
 
     fn content(&self, key: &[u8]) -> Option<Vec<u8>> {

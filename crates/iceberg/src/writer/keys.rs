@@ -64,6 +64,10 @@ impl KeyIndex {
         self.memory.resize(0);
     }
 
+    pub fn schemas(&self) -> &KeySchemas {
+        &self.schemas
+    }
+
     pub fn digest(&self, key: &[u8]) -> u128 {
         self.schemas.digest(key)
     }

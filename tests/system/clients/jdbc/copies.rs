@@ -107,8 +107,8 @@ impl TestDatabase<'_> {
         platform.send([delete("id", "c")]);
         self.expect(platform, "renamed", rows, "A1, B3, d5");
         // A delete from before the rename applies, but not one that only removes a former key.
-        let former = |key| delete("k", key).with_header("__ottla.former.key", "true");
-        platform.send([former("A"), delete("k", "B"), former("A"), delete("k", "d")]);
+        let former = |field| delete(field, "A").with_header("__ottla.former.key", "renamed");
+        platform.send([former("k"), delete("k", "B"), former("id"), delete("k", "d")]);
         self.expect(platform, "renamed", rows, "A1");
     }
 

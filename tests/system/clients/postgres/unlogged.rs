@@ -12,7 +12,7 @@ use super::exactly_once::STREAMING_READERS;
 use super::{Database, PASSWORD, json};
 use crate::clients::connect::{Worker, committed, wait};
 use crate::clients::node::Node;
-use crate::clients::stores::{Platform, until};
+use crate::clients::stores::{Platform, headers, until};
 
 const SETTINGS: &str = "status.update.interval.ms=100\nincremental.snapshot.chunk.size=2
 key.converter=JsonConverter\nkey.converter.schemas.enable=false
@@ -62,15 +62,16 @@ impl Pipeline {
     }
 }
 
-/// Returns the sorted rows that a consumer has after these events or flattened rows.
+/// Returns the sorted rows that compaction leaves of these events or flattened rows.
 fn replay(records: &[ConsumerRecord]) -> Vec<String> {
     let mut rows = BTreeMap::new();
     for record in records {
         let value = record.value.as_ref().map(|bytes| Json::parse(bytes).expect("valid JSON"));
         let value = value.map(|value| value.get("payload").cloned().unwrap_or(value));
+        let key = (record.partition, &record.key);
         match value.map(|value| value.get("after").cloned().unwrap_or(value)) {
-            None | Some(Json::Null) => rows.remove(&record.key),
-            Some(row) => rows.insert(record.key.clone(), row.to_string()),
+            None | Some(Json::Null) => rows.remove(&key),
+            Some(row) => rows.insert(key, row.to_string()),
         };
     }
     let mut rows: Vec<_> = rows.into_values().collect();
@@ -80,6 +81,12 @@ fn replay(records: &[ConsumerRecord]) -> Vec<String> {
 
 fn count(records: &[ConsumerRecord], part: &str) -> usize {
     records.iter().filter_map(ConsumerRecord::value_str).filter(|text| text.contains(part)).count()
+}
+
+/// Counts the tombstones that remove a former key for this reason.
+fn former_keys(records: &[ConsumerRecord], reason: &str) -> usize {
+    let header = format!("__ottla.former.key={reason}");
+    records.iter().filter(|one| one.value.is_none() && headers(one).contains(&header)).count()
 }
 
 #[test]
@@ -200,28 +207,23 @@ fn topics_follow_renamed_labels_and_rewritten_keys() {
     ] {
         pipeline.sql(change);
         pipeline.expect_copy("t");
+        pipeline.expect_copy("k");
     }
 
-    // The key's schema lists the labels, so the live row has other key bytes, but gets no delete.
-    until(
-        || pipeline.get("source", "status"),
-        |status| status.contains("public.k, some rows also"),
-    );
-    let records = pipeline.platform.read("srv.public.k", |all| count(all, r#""op":"d""#) > 0);
-    assert_eq!(count(&records, r#""after":{"id":"open"}"#), 1);
+    // The key's schema lists the labels, so the row `paid` also has other key bytes.
+    let records = pipeline.platform.read("srv.public.k", |all| count(all, r#""op":"d""#) == 2);
     assert_eq!(count(&records, r#""before":{"id":"new"}"#), 1);
-    assert_eq!(count(&records, r#""op":"d""#), 1);
+    pipeline.platform.read("srv.public.k", |all| former_keys(all, "schema") == 1);
 }
 
 #[test]
-fn widened_keys_keep_their_bytes_and_other_old_keys_are_reported() {
+fn widened_keys_keep_their_bytes() {
     let Some(database) = Database::start() else { return };
     let mut pipeline = Pipeline::start(
         database,
-        &["srv.public.t", "srv.public.d", "srv.public.r"],
+        &["srv.public.t", "srv.public.d"],
         "CREATE TABLE t (id serial PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0);
-        CREATE TABLE d (id int PRIMARY KEY); INSERT INTO d VALUES (1);
-        CREATE TABLE r (id int PRIMARY KEY); INSERT INTO r VALUES (1)",
+        CREATE TABLE d (id int PRIMARY KEY); INSERT INTO d VALUES (1)",
     );
     pipeline.configure("source", "key.converter.schemas.enable=true");
     pipeline.expect_copy("t");
@@ -239,19 +241,102 @@ fn widened_keys_keep_their_bytes_and_other_old_keys_are_reported() {
 
     // The deletes for `t` would precede the snapshot of `d`.
     pipeline.sql("ALTER TABLE d ALTER id TYPE int USING id + 0, ALTER id SET DEFAULT 7");
-    let status = || pipeline.get("source", "status");
-    let reported = until(status, |status| status.contains("in topic srv.public.d, some rows also"));
-    assert!(!reported.contains("public.t"), "{reported}");
+    pipeline.platform.read("srv.public.d", |all| former_keys(all, "schema") == 1);
+    pipeline.expect_copy("d");
     assert_eq!(count(&pipeline.expect_copy("t"), r#""op":"d""#), 1);
-    let records = pipeline.platform.read("srv.public.d", |all| all.len() >= 2);
-    assert_eq!(count(&records, r#""op":"d""#), 0);
 
-    pipeline.sql("TRUNCATE t; ALTER TABLE r RENAME id TO k");
+    pipeline.sql("TRUNCATE t");
     let records = pipeline.expect_rows("srv.public.t", "SELECT WHERE false");
     assert_eq!(count(&records, r#""before":{"id":5000000000"#), 1);
-    until(status, |status| status.contains("a key column of public.r was renamed"));
-    pipeline.configure("source", "key.converter.schemas.enable=true\nsnapshot.mode=always");
-    pipeline.expect_copy("r");
+}
+
+#[test]
+fn copies_follow_renamed_and_retyped_keys_and_lose_no_live_row() {
+    // Each table has a key type, a migration, and the header of the deletes of its six old keys.
+    const TABLES: [(&str, &str, &str, &str); 9] = [
+        ("renamed", "int", "RENAME id TO k", "renamed"),
+        ("emptied", "int", "RENAME id TO k", "renamed"),
+        ("moved", "int", "ALTER id TYPE text", "retyped"),
+        ("texts", "int", "ALTER id TYPE text", "retyped"),
+        ("numbers", "int", "ALTER id TYPE numeric", "retyped"),
+        ("unscaled", "numeric(9, 2)", "ALTER id TYPE numeric", "retyped"),
+        ("zoned", "timestamp", "ALTER id TYPE timestamptz", "retyped"),
+        ("uuids", "int", "ALTER id TYPE uuid USING md5(id::text)::uuid", ""),
+        ("hashes", "uuid", "ALTER id TYPE bigint USING hashtext(id::text)", ""),
+    ];
+    let Some(database) = Database::start() else { return };
+    let topics = TABLES.map(|(table, ..)| format!("srv.public.{table}"));
+    // The source creates the other topics, with three partitions.
+    let single: Vec<&str> = topics[3..].iter().map(String::as_str).collect();
+    let pipeline = Pipeline::start(database, &single, "CREATE DATABASE copy");
+    let copy = |sql: &str| pipeline.database.query("copy", sql);
+    copy(
+        "CREATE TABLE deleted (name text); CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO deleted VALUES (TG_TABLE_NAME); RETURN NULL; END'",
+    );
+    for (table, kind, ..) in TABLES {
+        let create = format!("CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)");
+        let id = match kind {
+            "timestamp" => "date '2026-01-01' + i * interval '1.5 s'",
+            "uuid" => "md5(i::text)::uuid",
+            _ => "i",
+        };
+        pipeline.sql(&format!(
+            "{create}; INSERT INTO {table} SELECT {id}, 0 FROM generate_series(1, 6) i"
+        ));
+        copy(&format!(
+            "{create}; CREATE TRIGGER note AFTER DELETE ON {table} FOR EACH ROW EXECUTE FUNCTION note()"
+        ));
+    }
+    let schemas = "key.converter.schemas.enable=true\nvalue.converter.schemas.enable=true";
+    let creation =
+        "topic.creation.default.partitions=3\ntopic.creation.default.replication.factor=1";
+    pipeline.configure("source", &format!("{schemas}\n{creation}"));
+    until(|| pipeline.sql(STREAMING_READERS), |readers| readers == "1");
+    until(
+        || pipeline.get("source", "topics"),
+        |known| topics.iter().all(|one| known.contains(one)),
+    );
+    let sink = format!(
+        "connector.class=io.debezium.connector.jdbc.JdbcSinkConnector\ntopics={}
+        connection.url=jdbc:postgresql:///copy?host={}\nconnection.username=admin
+        connection.password={PASSWORD}\ninsert.mode=upsert\nprimary.key.mode=record_key
+        delete.enabled=true\ncollection.name.format=${{source.table}}
+        key.converter=JsonConverter\nvalue.converter=JsonConverter",
+        topics.join(","),
+        pipeline.database.directory.path().display()
+    );
+    pipeline.platform.configure("sink", &sink);
+    let all_rows = TABLES.map(|(table, ..)| format!("TABLE {table} ORDER BY 1")).join("; ");
+    let expect_copies = || {
+        let expected = pipeline.sql(&all_rows);
+        let rows = || format!("{}\n{}", copy(&all_rows), pipeline.get("sink", "status"));
+        until(rows, |rows| rows.starts_with(&format!("{expected}\n{{")));
+    };
+    expect_copies();
+
+    let migrations = TABLES.map(|(table, _, change, _)| format!("ALTER TABLE {table} {change}"));
+    let migrations = format!("SET TIME ZONE 'UTC'; {}", migrations.join("; "));
+    copy(&migrations);
+    pipeline.sql(&format!("{migrations}; DELETE FROM renamed WHERE k = 2; TRUNCATE emptied"));
+    for ((table, .., reason), topic) in TABLES.into_iter().zip(&topics) {
+        let rows: usize = pipeline.sql(&format!("SELECT count(*) FROM {table}")).parse().unwrap();
+        pipeline.platform.read(topic, |all| {
+            let deletes = if reason.is_empty() {
+                count(all, r#""op":"d""#)
+            } else {
+                former_keys(all, reason)
+            };
+            deletes == 6 && (table == "moved" || replay(all).len() == rows)
+        });
+        pipeline.sql(&format!("UPDATE {table} SET n = 1"));
+    }
+    expect_copies();
+    let deleted = copy("SELECT name, count(*) FROM deleted GROUP BY 1 ORDER BY 1");
+    assert_eq!(deleted, "emptied|6\nrenamed|1");
+    let status = pipeline.get("source", "status");
+    assert!(status.contains("srv.public.moved, some rows have moved"), "{status}");
+    assert_eq!(status.matches("may get no deletes").count(), 1, "{status}");
 }
 
 #[test]

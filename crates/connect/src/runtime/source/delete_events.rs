@@ -37,6 +37,11 @@ impl Template {
         !self.row.fields.is_empty()
     }
 
+    /// Returns true if the table's events have this column.
+    pub fn has_column(&self, name: &str) -> bool {
+        self.row.field(name).is_some()
+    }
+
     /// Adds a key without fields, so that transforms add the fields that identify the table.
     pub fn with_empty_key(&self) -> Template {
         let name = self.row.name.as_deref().and_then(|name| name.strip_suffix("Value"));
@@ -99,6 +104,12 @@ impl Template {
             value.or(is_whole_key.then_some(key)).map(|value| owned((name, value)))
         };
         fields.iter().map(find).collect::<Option<_>>().unwrap_or_default()
+    }
+
+    /// Returns the values of a stored key whose columns have been renamed, by their current names.
+    pub fn renamed_key_values(&self, key: &Value) -> KeyValues {
+        let pairs = self.key_fields().iter().zip(members(key));
+        pairs.map(|(field, (_, value))| (field.name.clone(), value.clone())).collect()
     }
 
     /// Returns the delete event for a row. As in an ordinary delete, placeholders stand for the

@@ -1,11 +1,34 @@
-//! Tells whether two keys of a topic have the same columns and types. Performs no I/O.
-//!
-//! A sink may map keys of different shapes to one row, as it does with a date and a timestamp. A
-//! record of the row must then follow the delete of its old key.
+//! Tells how a key of a topic differs from the table's current key. Performs no I/O.
 
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
 
 use super::delete_events::members;
+
+/// The relation of a stored key's fields to those of the current key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    /// They have the same names and types. The rest of the schema may differ.
+    Current,
+    /// A column has another type. A sink may map both keys to one row, as it does with a date and a
+    /// timestamp.
+    Retyped,
+    /// A column has another name.
+    Renamed,
+    /// They are other columns, so the key does not show which current key replaces it.
+    Redefined,
+}
+
+impl Encoding {
+    /// Returns the value of the header that marks the delete of a former key.
+    pub fn header_value(self) -> &'static str {
+        match self {
+            Encoding::Current => "schema",
+            Encoding::Retyped => "retyped",
+            Encoding::Renamed => "renamed",
+            Encoding::Redefined => "redefined",
+        }
+    }
+}
 
 /// The names and types of a key's fields.
 pub struct KeyShape {
@@ -28,18 +51,26 @@ impl KeyShape {
         KeyShape { fields }
     }
 
-    /// Returns true if the keys have the same fields, whatever their types are.
-    pub fn has_same_names(&self, other: &KeyShape) -> bool {
-        self.fields.iter().map(|(name, _)| name).eq(other.fields.iter().map(|(name, _)| name))
+    /// Returns the names of the fields. A key without fields has none.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().map(|(name, _)| name.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// Returns true if keys of the two shapes identify the same row exactly when their values are
-    /// equal.
-    pub fn matches(&self, other: &KeyShape) -> bool {
-        self.has_same_names(other)
-            && self.fields.iter().zip(&other.fields).all(|((_, kind), (_, other_kind))| {
-                kind.is_none() || other_kind.is_none() || kind == other_kind
-            })
+    /// Compares a stored key with the current key. `is_rename` tells whether a column has changed
+    /// from the first name to the second.
+    pub fn encoding(&self, current: &KeyShape, is_rename: impl Fn(&str, &str) -> bool) -> Encoding {
+        if self.fields.len() != current.fields.len() {
+            return Encoding::Redefined;
+        }
+        let pairs = || self.fields.iter().zip(&current.fields);
+        let has_same_types =
+            pairs().all(|((_, old), (_, new))| old.is_none() || new.is_none() || old == new);
+        if pairs().all(|((old, _), (new, _))| old == new) {
+            return if has_same_types { Encoding::Current } else { Encoding::Retyped };
+        }
+        let has_same_columns =
+            pairs().all(|((old, _), (new, _))| old == new || is_rename(old, new));
+        if has_same_columns && has_same_types { Encoding::Renamed } else { Encoding::Redefined }
     }
 }
 

@@ -8,12 +8,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
+use ottla_connect_api::data::{Schema, SchemaAndValue, Value, long_decimal};
+use ottla_java::date_pattern;
 
 use super::delete_events::members;
 
 /// Estimated memory for a key or a row, in addition to the serialized key.
 const ENTRY_BYTES: usize = 256;
+const MILLISECOND_NS: i128 = 1_000_000;
 
 /// A key as the topic stores it. One row can have several, if the key's schema or the number of
 /// partitions has changed.
@@ -80,13 +82,13 @@ fn size<T>(entry: &Entry<T>) -> usize {
     entry.iter().map(|(key, _)| ENTRY_BYTES + key.bytes.len()).sum()
 }
 
-/// Hashes a key so that the hash also survives a new unit of time, and the loss of trailing spaces.
+/// Hashes a key so that the hash also survives a new type of number or time, and the loss of
+/// trailing spaces.
 pub fn row_hash(key: &SchemaAndValue) -> u64 {
     key_hash(&without_unit(&key.value, key.schema.as_deref()))
 }
 
 fn without_unit(value: &Value, schema: Option<&Schema>) -> Value {
-    const MILLISECOND_NS: i128 = 1_000_000;
     let nanoseconds = |count: i128, unit_ns: i128| Value::String((count * unit_ns).to_string());
     let unit_ns = match schema.and_then(|schema| schema.name.as_deref()) {
         Some("io.debezium.time.Date") => 86_400_000 * MILLISECOND_NS,
@@ -94,7 +96,17 @@ fn without_unit(value: &Value, schema: Option<&Schema>) -> Value {
         Some("io.debezium.time.MicroTime" | "io.debezium.time.MicroTimestamp") => 1000,
         _ => 1,
     };
+    if let Some(number) = long_decimal::variable(value)
+        .and_then(|(bytes, scale)| long_decimal::from_bytes(bytes, scale))
+    {
+        return number;
+    }
+    let is_zoned = schema.is_some_and(|schema| schema.is("io.debezium.time.ZonedTimestamp"));
     match value {
+        Value::String(text) if is_zoned => {
+            utc_nanoseconds(text).map_or_else(|| value.clone(), |count| nanoseconds(count, 1))
+        }
+        Value::Float64(number) => Value::String(number.to_string()),
         Value::Struct(_) | Value::Map(_) => {
             let field = |(name, value)| {
                 let own = schema.and_then(|schema| schema.field(name));
@@ -108,6 +120,14 @@ fn without_unit(value: &Value, schema: Option<&Schema>) -> Value {
         Value::Int64(count) => nanoseconds((*count).into(), unit_ns),
         other => other.clone(),
     }
+}
+
+/// Parses a time such as `2026-01-01T00:00:00.5Z`.
+fn utc_nanoseconds(text: &str) -> Option<i128> {
+    let text = text.strip_suffix('Z')?;
+    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let ms = date_pattern::parse(seconds, "yyyy-MM-dd'T'HH:mm:ss")?;
+    Some(i128::from(ms) * MILLISECOND_NS + format!("{fraction:0<9}").parse::<i128>().ok()?)
 }
 
 /// Hashes the values of a key. As in a sink, the hash does not depend on the names of the fields,

@@ -6,8 +6,8 @@
 //! support, a removal spans several transactions, so that its size cannot make one time out.
 //!
 //! A delete has the key bytes that the topic has, so that compaction removes the row. A mark already
-//! deletes the keys that have other fields, because nothing shows which new keys replace them. Keys
-//! that only have other types remain until their rows have [new versions](versions).
+//! deletes the keys that have other columns, because nothing shows which new keys replace them. Keys
+//! that only have other names or types remain until their rows have [new versions](versions).
 
 mod versions;
 
@@ -33,7 +33,7 @@ use tokio::time::sleep;
 
 use self::versions::{Outcome, Stale, State, Version};
 use super::delete_events::{Filler, KeyValues, Template, member, tombstone};
-use super::key_shape::KeyShape;
+use super::key_shape::{Encoding, KeyShape};
 use super::live_rows::{LiveRows, StoredKey, key_hash, row_hash};
 use super::ownership::{Ownership, Samples, Verdict, Writers};
 use super::topic_reader::{Offsets, TopicReader};
@@ -88,8 +88,8 @@ struct Plan {
 struct Row {
     event: Event,
     key_schema: Option<Bytes>,
-    /// Whether the key has other fields than the table's current key.
-    is_former_key: bool,
+    /// Whether the key has a column that the table has dropped or renamed.
+    has_former_column: bool,
 }
 
 enum Event {
@@ -134,9 +134,9 @@ const SHARED: &str = "some records may belong to another table or connector; hin
     ExtractNewRecordState's add.headers=name,table does";
 const REJECTED: &str = "the converter rejects delete events for a dropped table; hint: set \
     tombstones.on.delete=true";
-const DUPLICATED: &str = "some rows also remain under an earlier key schema, which compaction, \
-    Iceberg tables and new consumers may keep; hint: let the consumers catch up, recreate the \
-    topic, and restart the connector once with snapshot.mode=always";
+const MOVED: &str = "some rows have moved to another partition with a new type or schema of their \
+    key, so compaction keeps their earlier records, which new consumers may apply; hint: let the \
+    consumers catch up, recreate the topic, and restart the connector once with snapshot.mode=always";
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
 
 impl SourceRunner {
@@ -352,11 +352,12 @@ impl SourceRunner {
         if start.by_partition.iter().all(|(partition, offset)| *offset >= mark.get(*partition)) {
             return Ok(());
         }
-        if plan.request.scope != Scope::All {
+        let needs_shape = plan.request.scope != Scope::All;
+        if needs_shape || plan.template().is_some() {
             plan.shape = self.shape(&plan.topic, plan.sample_key.clone()).await;
-            if plan.shape.is_none() {
-                plan.add_gap(UNREADABLE);
-            }
+        }
+        if needs_shape && plan.shape.is_none() {
+            plan.add_gap(UNREADABLE);
         }
         let span = Span { start: &start, mark, end };
         let mut count = 0_u64;
@@ -369,18 +370,16 @@ impl SourceRunner {
             };
             next_hash = rows.next_hash();
             let mut deliveries = Vec::new();
-            for Outcome { stale, refreshed, has_duplicate } in rows.into_rows().map(Outcome::of) {
-                if has_duplicate {
-                    plan.add_gap(DUPLICATED);
-                }
+            for Outcome { stale, refreshed } in rows.into_rows().map(Outcome::of) {
                 if !refreshed.is_empty() {
                     has_replaced_keys |= !stale.is_empty();
                     continue;
                 }
                 for stale in stale {
                     // A sink may convert this key to the key of any row.
-                    repeats_all |= stale.is_outdated && plan.request.scope == Scope::Unrefreshed;
-                    let records = self.deletes(plan, stale, span.partitions()).await?;
+                    repeats_all |= stale.encoding == Encoding::Retyped
+                        && plan.request.scope == Scope::Unrefreshed;
+                    let records = self.deletes(plan, stale, None, span.partitions()).await?;
                     self.dispatch_together(records, &mut deliveries, task).await?;
                     count += 1;
                 }
@@ -412,7 +411,7 @@ impl SourceRunner {
             };
             next_hash = rows.next_hash();
             let mut repeated = BTreeMap::new();
-            for Outcome { mut stale, refreshed, .. } in rows.into_rows().map(Outcome::of) {
+            for Outcome { mut stale, refreshed } in rows.into_rows().map(Outcome::of) {
                 if repeats_all || !stale.is_empty() {
                     let with_deletes = |position| (position, std::mem::take(&mut stale));
                     repeated.extend(refreshed.into_iter().map(with_deletes));
@@ -426,20 +425,20 @@ impl SourceRunner {
                     let Some(stale) = repeated.remove(&(partition, offset)) else { continue };
                     let mut records = Vec::new();
                     for stale in stale {
-                        records.extend(self.deletes(plan, stale, span.partitions()).await?);
+                        let deletes = self.deletes(plan, stale, Some(partition), span.partitions());
+                        records.extend(deletes.await?);
                         count += 1;
                     }
                     let topic = plan.topic.clone();
                     let timestamp = None;
                     records.push(ProducerRecord {
                         topic,
-                        partition: None,
+                        partition: Some(partition),
                         timestamp,
                         key,
                         value,
                         headers,
                     });
-                    records.iter_mut().for_each(|record| record.partition = Some(partition));
                     self.dispatch_together(records, &mut deliveries, task).await?;
                 }
             }
@@ -494,16 +493,65 @@ impl SourceRunner {
         Ok(())
     }
 
-    /// Transforms and converts the records that delete a row.
+    /// Returns the records that delete a key. `row_partition` has the row's latest record, if that
+    /// is repeated after them.
     async fn deletes(
         &mut self,
         plan: &mut Plan,
         stale: Stale<Row>,
+        row_partition: Option<i32>,
         partitions: i32,
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
-        let Stale { key, hash, row, .. } = stale;
-        let is_adopted = matches!(row.event, Event::Derived(_, Some(_)));
-        let event = match (row.event, &plan.format) {
+        let Stale { key, hash, encoding, is_superseded, row } = stale;
+        let Row { mut event, key_schema, has_former_column } = row;
+        let mut is_former_key = is_superseded || has_former_column;
+        let mut records = Vec::new();
+        if encoding == Encoding::Renamed {
+            let current = std::mem::replace(&mut event, Event::Derived(KeyValues::new(), None));
+            if !is_superseded {
+                // Sinks may skip the former key, so a row that is gone also needs an ordinary delete.
+                records = self.convert_delete(plan, current, hash).await?;
+                records.retain(|record| record.key.is_some());
+                is_former_key = !records.is_empty();
+            }
+        }
+        for mut record in self.convert_delete(plan, event, hash).await? {
+            let current = record.key.replace(key.bytes.clone()).filter(|own| *own != key.bytes);
+            record.partition = if encoding == Encoding::Renamed {
+                Some(key.partition)
+            } else {
+                // A sink may take the key for the current key, so the row's next record must follow.
+                let current = current.map(|current| partition_for_key(&current, partitions));
+                row_partition.or(record.partition).or(current)
+            };
+            if record.partition.is_some_and(|partition| partition != key.partition) {
+                plan.add_gap(MOVED);
+            }
+            let headers = &mut record.headers;
+            headers.retain(|header| header.key != KEY_SCHEMA_HEADER);
+            if key_schema.is_some() {
+                let value = key_schema.clone();
+                headers.push(RecordHeader { key: KEY_SCHEMA_HEADER.into(), value });
+            }
+            if is_former_key {
+                let value = Some(Bytes::from_static(encoding.header_value().as_bytes()));
+                headers.push(RecordHeader { key: FORMER_KEY_HEADER.into(), value });
+            }
+            records.push(record);
+        }
+        Ok(records)
+    }
+
+    /// Transforms and converts a delete and its tombstone. They have the current encoding of the key
+    /// with this hash, or no key if there is none.
+    async fn convert_delete(
+        &mut self,
+        plan: &mut Plan,
+        event: Event,
+        hash: u64,
+    ) -> Result<Vec<ProducerRecord>, ConnectError> {
+        let is_adopted = matches!(event, Event::Derived(_, Some(_)));
+        let event = match (event, &plan.format) {
             (Event::Built(event), _) => *event,
             (Event::Derived(values, Some(template)), _) => template.delete(&values),
             (Event::Derived(values, None), Some((template, _))) => template.delete(&values),
@@ -527,27 +575,13 @@ impl SourceRunner {
                 stages.to_bytes(policy, &record, &mut report).await?
             };
             let Some(converted) = converted else { continue };
-            // If the key's format has changed, the delete must still precede the row's next record.
-            let current = converted.key.filter(|current| *current != key.bytes);
-            let partition = current.map(|current| partition_for_key(&current, partitions));
-            let mut headers = converted.headers;
-            headers.retain(|header| header.key != KEY_SCHEMA_HEADER);
-            headers.extend(
-                row.key_schema
-                    .clone()
-                    .map(|id| RecordHeader { key: KEY_SCHEMA_HEADER.into(), value: Some(id) }),
-            );
-            if row.is_former_key {
-                let value = Some(Bytes::from_static(b"true"));
-                headers.push(RecordHeader { key: FORMER_KEY_HEADER.into(), value });
-            }
             records.push(ProducerRecord {
                 topic: plan.topic.clone(),
-                partition: record.partition.or(partition),
+                partition: record.partition,
                 timestamp: record.timestamp,
-                key: Some(key.bytes.clone()),
+                key: converted.key,
                 value: converted.value,
-                headers,
+                headers: converted.headers,
             });
         }
         Ok(records)
@@ -597,7 +631,9 @@ impl Plan {
         is_refreshed: bool,
         task: &dyn SourceTask,
     ) {
-        let event = self.event(stored, task);
+        let own = KeyShape::of(&stored.key);
+        let encoding = self.encoding(&own, stored);
+        let event = self.event(stored, encoding, task);
         let Some(bytes) = record.key.clone() else {
             // A table that has a key can also have truncate events, which have none.
             if event.is_some() && self.request.event.key.schema.is_none() {
@@ -605,14 +641,14 @@ impl Plan {
             }
             return;
         };
-        let shapes = self.shape.as_ref().map(|current| (current, KeyShape::of(&stored.key)));
-        let has_same_names = shapes.as_ref().map(|(current, own)| current.has_same_names(own));
-        let is_outdated = shapes.is_some_and(|(current, own)| !current.matches(&own));
         let is_in_scope = match self.request.scope {
             Scope::All => true,
-            Scope::Mark => has_same_names == Some(false),
-            Scope::Unrefreshed => has_same_names == Some(true),
+            Scope::Mark => encoding == Some(Encoding::Redefined),
+            Scope::Unrefreshed => encoding.is_some_and(|known| known != Encoding::Redefined),
         };
+        let encoding = encoding.unwrap_or(Encoding::Current);
+        let is_outdated = encoding != Encoding::Current
+            || record.headers.iter().any(|header| header.key == FORMER_KEY_HEADER);
         let value = &stored.value.value;
         let is_delete = value.is_null() || member(value, "op").and_then(Value::as_str) == Some("d");
         let state = match event {
@@ -621,8 +657,8 @@ impl Plan {
                 let header = record.headers.iter().find(|header| header.key == KEY_SCHEMA_HEADER);
                 let key_schema = header.and_then(|header| header.value.as_deref());
                 let key_schema = key_schema.map(Bytes::copy_from_slice);
-                let is_former_key = self.is_former_key(&stored.key);
-                Some(State::Old(Row { event, key_schema, is_former_key }))
+                let has_former_column = own.names().any(|name| self.is_former_column(name));
+                Some(State::Old(Row { event, key_schema, has_former_column }))
             }
             None if is_delete && is_outdated => Some(State::Deleted),
             None if !is_delete && is_refreshed => Some(State::Foreign),
@@ -630,20 +666,36 @@ impl Plan {
         };
         let hash = key_hash(&stored.key.value);
         let timestamp = record.timestamp;
-        let version = state.map(|state| Version { hash, is_outdated, timestamp, state });
+        let version = state.map(|state| Version { hash, encoding, timestamp, state });
         rows.set(row_hash(&stored.key), &StoredKey { bytes, partition: record.partition }, version);
     }
 
-    /// Returns true if a stored key has other fields than the table's current key.
-    fn is_former_key(&self, key: &SchemaAndValue) -> bool {
-        let is_known = self.format.as_ref().is_some_and(|(template, _)| template.has_columns());
-        // A converter may have turned the key into a string.
-        let is_struct = matches!(key.value, Value::Struct(_));
-        is_known && is_struct && !KeyShape::of(&self.sample_key).has_same_names(&KeyShape::of(key))
+    /// Returns the template, if the source knows the table's columns.
+    fn template(&self) -> Option<&Template> {
+        self.format.as_ref().map(|(template, _)| template).filter(|known| known.has_columns())
+    }
+
+    /// Compares the key of a stored record with the current key, if that is known.
+    fn encoding(&self, key: &KeyShape, stored: &ConnectRecord) -> Option<Encoding> {
+        let row = member(&stored.value.value, "after").unwrap_or(&stored.value.value);
+        let is_rename =
+            |old: &str, new: &str| self.is_former_column(old) && member(row, new).is_none();
+        Some(key.encoding(self.shape.as_ref()?, is_rename))
+    }
+
+    /// Returns true if the table is known to have no column with this name.
+    fn is_former_column(&self, name: &str) -> bool {
+        self.template().is_some_and(|template| !template.has_column(name))
+            && self.shape.as_ref().is_some_and(|key| key.names().all(|own| own != name))
     }
 
     /// Returns the delete for a record of the topic, or `None` if it is not a row of the table.
-    fn event(&mut self, stored: &ConnectRecord, task: &dyn SourceTask) -> Option<Event> {
+    fn event(
+        &mut self,
+        stored: &ConnectRecord,
+        encoding: Option<Encoding>,
+        task: &dyn SourceTask,
+    ) -> Option<Event> {
         if stored.value.value.is_null() {
             return None;
         }
@@ -659,7 +711,11 @@ impl Plan {
                 return None;
             }
         }
-        let key = template.key_values(stored);
+        let key = if encoding == Some(Encoding::Renamed) {
+            template.renamed_key_values(&stored.key.value)
+        } else {
+            template.key_values(stored)
+        };
         if !template.has_columns() {
             let row = template.stored_row(stored, &key);
             if !self.adopted.as_ref().is_some_and(|adopted| adopted.has_row(&row)) {

@@ -72,7 +72,7 @@ impl Pipeline {
         self.events.until(&self.worker, |events| copy(events, table) == rows).await;
     }
 
-    /// Checks that the statements that leave a row in its table do not delete it from the topic.
+    /// Checks that the statements that leave a row in its table delete only its old keys.
     async fn assert_remaining_rows_get_no_deletes(&mut self) {
         self.database.sql(
             "CREATE TABLE kept (id INT PRIMARY KEY, n INT); INSERT INTO kept VALUES (0, 0), (5, 0);
@@ -90,9 +90,12 @@ impl Pipeline {
             });
             matching.map(|event| at(event, "key.payload").to_string()).collect()
         };
-        let is_resent = |events: &Events| keys(events, "r").iter().any(|key| key == r#"{"k":5}"#);
-        self.events.until(&self.worker, is_resent).await;
-        assert_eq!(keys(&self.events, "d"), [r#"{"id":0}"#]);
+        self.events.until(&self.worker, |events| keys(events, "d").len() >= 3).await;
+        let mut deleted = keys(&self.events, "d");
+        deleted.sort();
+        let ids = self.database.sql("SELECT 0 UNION SELECT k FROM kept ORDER BY 1");
+        assert_eq!(deleted, Vec::from_iter(ids.lines().map(|id| format!(r#"{{"id":{id}}}"#))));
+        assert!(keys(&self.events, "r").contains(&r#"{"k":5}"#.to_owned()));
     }
 
     /// Checks that a sink that takes a date for its midnight lacks at most one row at a time.
