@@ -2,9 +2,14 @@
 
 use ottla_java::date_pattern::Pattern;
 
+use super::calendar::DAY_MS;
 use super::schema::Schema;
 use super::value::Value;
 
+/// Name of a date in days since the Unix epoch.
+pub const DATE: &str = "io.debezium.time.Date";
+/// Name of a local timestamp in milliseconds since the Unix epoch.
+pub const MILLI_TIMESTAMP: &str = "io.debezium.time.Timestamp";
 /// Name of a local timestamp in microseconds since the Unix epoch.
 pub const MICRO_TIMESTAMP: &str = "io.debezium.time.MicroTimestamp";
 /// Name of a time in microseconds since midnight.
@@ -14,10 +19,12 @@ pub const ZONED_TIMESTAMP: &str = "io.debezium.time.ZonedTimestamp";
 /// Nanoseconds per millisecond.
 pub const MS_NS: i128 = 1_000_000;
 
-/// Returns one of Debezium's timestamps in nanoseconds since the Unix epoch, or `None` for any other
-/// value. A local timestamp is read as UTC, and a time falls on the first day of 1970.
+/// Returns one of Debezium's dates or times in nanoseconds since the Unix epoch, or `None` for any
+/// other value. A date or a local timestamp is read as UTC, and a time falls on the first day of 1970.
 pub fn epoch_ns(schema: &Schema, value: &Value) -> Option<i128> {
     match (schema.name.as_deref()?.strip_prefix("io.debezium.time.")?, value) {
+        ("Date", Value::Int32(days)) => Some(i128::from(*days) * i128::from(DAY_MS) * MS_NS),
+        ("Time", Value::Int32(ms)) => Some(i128::from(*ms) * MS_NS),
         ("Timestamp", Value::Int64(ms)) => Some(i128::from(*ms) * MS_NS),
         ("MicroTimestamp" | "MicroTime", Value::Int64(us)) => Some(i128::from(*us) * 1000),
         ("NanoTimestamp" | "NanoTime", Value::Int64(ns)) => Some(i128::from(*ns)),

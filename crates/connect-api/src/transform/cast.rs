@@ -1,5 +1,7 @@
 //! The Cast transform, which changes the type of fields or of the entire key or value.
 
+use ottla_java::decimal::{Decimal as BigDecimal, Rounding};
+
 use super::side::{
     NO_STRUCT, Side, copy_basics, entry, field_value, put, require_map, require_struct,
     struct_value,
@@ -172,11 +174,16 @@ fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Val
         return Ok(Value::Null);
     }
     if let Some(digits) = long_number::text(value) {
-        return match to {
+        let digits = match to {
             // Zero is never a long number.
-            SchemaType::Boolean => Ok(Value::Boolean(true)),
-            _ => to_type(None, &Value::String(digits.to_owned()), to),
+            SchemaType::Boolean => return Ok(Value::Boolean(true)),
+            SchemaType::String | SchemaType::Float32 | SchemaType::Float64 => digits.to_owned(),
+            _ => BigDecimal::parse(digits).map_or_else(
+                || digits.to_owned(),
+                |number| number.with_scale(0, Rounding::Down).plain(),
+            ),
         };
+        return to_type(None, &Value::String(digits), to);
     }
     // Schemaless JSON has a decimal for a number that no other type can hold.
     let own =

@@ -183,15 +183,17 @@ mod tests {
     #[test]
     fn exact_numbers_without_a_schema_are_flattened_and_cast() {
         let json = JsonConverter::without_schemas(false);
-        let spec = Properties::from([("spec".to_owned(), "a.b:float64".to_owned())]);
         for number in ["0.10000000000000000001".to_owned(), format!("0.1{}1", "0".repeat(40))] {
             let nested = Bytes::from(format!(r#"{{"a":{{"b":{number}}}}}"#));
             let record = ConnectRecord::new("t", json.to_value("t", Some(&nested)).unwrap());
             let flatten = create(Side::Value, &Properties::new()).unwrap();
             let flat = flatten.apply(record).unwrap().unwrap();
             assert_eq!(flat.value.value.to_string(), format!("{{a.b={number}}}"));
-            let cast = cast::create(Side::Value, &spec).unwrap().apply(flat).unwrap().unwrap();
-            assert_eq!(cast.value.value.entry("a.b"), Some(&Value::Float64(0.1)));
+            for (kind, expected) in [("float64", Value::Float64(0.1)), ("int32", Value::Int32(0))] {
+                let spec = Properties::from([("spec".to_owned(), format!("a.b:{kind}"))]);
+                let cast = cast::create(Side::Value, &spec).unwrap().apply(flat.clone());
+                assert_eq!(cast.unwrap().unwrap().value.value.entry("a.b"), Some(&expected));
+            }
         }
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! The functions that return an `Option` return `None` if the JSON is not a number.
 
+use std::ops::RangeInclusive;
+
 use ottla_java::decimal::Decimal;
 
 use crate::data::{SchemaType, Value, long_number};
@@ -10,6 +12,9 @@ use crate::json::Json;
 
 /// Maximum number of significant digits in the exact value of a double.
 const BINARY_DIGITS_MAX: usize = 767;
+/// Numbers of significant digits that no double needs, but that SQL's decimals have. One in about
+/// twenty decimals with 18 digits equals a printed double by chance.
+const DECIMAL_DIGITS: RangeInclusive<usize> = 18..=38;
 
 /// Returns the error for a number that a type cannot represent.
 pub fn unfit(json: &Json, kind: SchemaType) -> ConnectError {
@@ -110,8 +115,10 @@ fn is_printed_double(nearest: f64, text: &str) -> bool {
         return true;
     }
     let is_same = |printed: String| digits(text).eq(digits(&printed));
-    let places = digits(text).count().clamp(1, BINARY_DIGITS_MAX) - 1;
+    let count = digits(text).count();
+    let places = count.clamp(1, BINARY_DIGITS_MAX) - 1;
     nearest.is_finite()
+        && !DECIMAL_DIGITS.contains(&count)
         && (is_same(format!("{nearest:e}"))
             || (text.contains(['.', 'e', 'E']) && is_same(format!("{nearest:.places$e}"))))
 }
