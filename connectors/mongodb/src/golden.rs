@@ -11,6 +11,7 @@ use ottla_connect_api::{Connector, unread};
 use crate::bson::{Bson, Document, Style};
 use crate::client::Uri;
 use crate::sink::config::SinkConfig;
+use crate::sink::native::FieldForms;
 use crate::sink::writes::writes;
 use crate::source::config::partition;
 use crate::source::keys::definition;
@@ -64,9 +65,13 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
     let key = data(key);
     let record = ConnectRecord { key, ..ConnectRecord::new("t", data(value)) };
     let config = SinkConfig::new(&properties(settings)).expect(settings);
-    let Ok(((database, collection), writes)) =
-        writes(config.for_topic("t"), &record, Some("t#3#7".to_owned()), 0)
-    else {
+    let Ok(((database, collection), writes)) = writes(
+        config.for_topic("t"),
+        &record,
+        Some("t#3#7".to_owned()),
+        0,
+        &mut FieldForms::default(),
+    ) else {
         return "refused".to_owned();
     };
     let writes: Vec<_> = writes.iter().map(|write| write.element.to_json(Style::Legacy)).collect();

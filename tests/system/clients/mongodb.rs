@@ -3,6 +3,7 @@
 mod fidelity;
 mod large_events;
 mod srv;
+mod types;
 
 use ottla_client::ConsumerRecord;
 use ottla_connect::api::config::{Properties, Settings};

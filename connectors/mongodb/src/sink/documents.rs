@@ -48,7 +48,16 @@ pub fn unavailable_fields<'a>(placeholders: &Placeholders, value: &'a Value) -> 
     }
 }
 
-fn bson(
+/// Returns the value that a struct's field is written with.
+pub fn field_value<'a>(schema: &'a Schema, value: &'a Value, fills_defaults: bool) -> &'a Value {
+    schema.default.as_ref().filter(|_| fills_defaults && value.is_null()).unwrap_or(value)
+}
+
+/// Converts a value. Debezium's types are left to [`native`](super::native).
+///
+/// # Errors
+/// Fails if a declared decimal does not fit `Decimal128`.
+pub fn bson(
     schema: Option<&Schema>,
     value: &Value,
     fills_defaults: bool,
@@ -90,19 +99,16 @@ fn bson(
         }
         Value::Struct(record) => {
             let fields = record.fields().map(|(field, value)| {
-                let default =
-                    field.schema.default.as_ref().filter(|_| fills_defaults && value.is_null());
-                Ok((
-                    field.name.clone(),
-                    bson(Some(&field.schema), default.unwrap_or(value), fills_defaults)?,
-                ))
+                let value = field_value(&field.schema, value, fills_defaults);
+                Ok((field.name.clone(), bson(Some(&field.schema), value, fills_defaults)?))
             });
             Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
         }
     })
 }
 
-fn number(digits: &str) -> Bson {
+/// Converts a number to `Decimal128`, or to a string if that type cannot hold it.
+pub fn number(digits: &str) -> Bson {
     Decimal128::parse(digits).map_or_else(|| Bson::String(digits.to_owned()), Bson::Decimal)
 }
 

@@ -5,6 +5,7 @@ pub(super) mod documents;
 mod events;
 pub(super) mod keys;
 mod literal_names;
+pub(super) mod native;
 mod offset_ids;
 mod processors;
 mod projection;

@@ -137,6 +137,15 @@ impl Chain {
         self.processors.len() > 1
     }
 
+    /// Returns the name that the processors give to a field of the value. `prefix` is the new path of
+    /// its parent, followed by a dot.
+    pub fn stored_name<'a>(&'a self, prefix: &str, name: &'a str) -> &'a str {
+        if !self.processors.contains(&Processor::Rename) {
+            return name;
+        }
+        self.new_name(&format!("value.{prefix}{name}")).map_or(name, String::as_str)
+    }
+
     /// Runs all processors.
     ///
     /// # Errors
@@ -216,12 +225,15 @@ impl Chain {
         })
     }
 
+    fn new_name(&self, path: &str) -> Option<&String> {
+        self.renamed.iter().find(|(old, _)| old == path).map(|found| &found.1)
+    }
+
     /// Renames fields. As in the Java connector, renamed fields move to the end.
     fn rename(&self, path: &str, document: &mut Document) {
         let mut moved = Vec::new();
         for (name, mut value) in std::mem::take(&mut document.0) {
-            let own_path = format!("{path}.{name}");
-            let new = self.renamed.iter().find(|(old, _)| *old == own_path).map(|found| &found.1);
+            let new = self.new_name(&format!("{path}.{name}"));
             if let Bson::Document(inner) = &mut value {
                 self.rename(&format!("{path}.{}", new.unwrap_or(&name)), inner);
             }

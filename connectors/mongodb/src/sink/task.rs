@@ -18,9 +18,10 @@ use ottla_connectors_common::routing::{TopicRouting, own_positions};
 
 use super::config::{SinkConfig, TopicConfig, parse_override};
 use super::keys::definition;
+use super::native::FieldForms;
 use super::offset_ids::OffsetIds;
 use super::processors::IdStrategy;
-use super::writes::{Namespace, writes};
+use super::writes::{Namespace, Write, writes};
 use crate::bson::{Bson, Document};
 use crate::client::{Connection, Deployment, MongoError, SECRET_KEYS};
 
@@ -103,6 +104,7 @@ struct MongoTask {
     deployment: Deployment,
     routing: TopicRouting,
     offset_ids: OffsetIds,
+    forms: FieldForms,
     worker_tolerates_errors: bool,
     connection: Option<Connection>,
     backoff: Backoff,
@@ -173,6 +175,7 @@ impl MongoTask {
             worker_tolerates_errors: tolerates_errors(properties),
             routing: TopicRouting::new(properties)?,
             offset_ids: OffsetIds::default(),
+            forms: FieldForms::default(),
             connection: None,
             backoff: Backoff::new(INITIAL_BACKOFF, None),
             queue: VecDeque::new(),
@@ -187,6 +190,7 @@ impl MongoTask {
     ) -> Result<(), MongoError> {
         self.rejected.clear();
         self.offset_ids.generations.trim();
+        self.forms.trim();
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         // A partial queue would be taken for the whole batch after a failure.
         let mut queue = VecDeque::new();
@@ -200,7 +204,18 @@ impl MongoTask {
                 ),
                 _ => None,
             };
-            match Self::queued(config, index, record, offset_id, now_ms) {
+            let mut built = writes(config, record, offset_id.clone(), now_ms, &mut self.forms);
+            if self.forms.has_unknown() {
+                let mut connection = match self.connection.take() {
+                    Some(connection) => connection,
+                    None => self.deployment.connect().await?,
+                };
+                self.forms.look_up(&mut connection).await?;
+                self.connection = Some(connection);
+                built = writes(config, record, offset_id, now_ms, &mut self.forms);
+            }
+            let queued = |(namespace, writes)| Self::queued(config, index, namespace, writes);
+            match built.and_then(queued) {
                 Ok(queued) => queue.extend(queued),
                 Err(error) => self.rejected.push((index, error)),
             }
@@ -212,11 +227,9 @@ impl MongoTask {
     fn queued(
         config: &TopicConfig,
         index: usize,
-        record: &ConnectRecord,
-        offset_id: Option<String>,
-        now_ms: i64,
+        namespace: Namespace,
+        writes: Vec<Write>,
     ) -> Result<Vec<QueuedWrite>, ConnectError> {
-        let (namespace, writes) = writes(config, record, offset_id, now_ms)?;
         let queued = writes.into_iter().map(|write| {
             let bytes = write.element.encode().filter(|bytes| bytes.len() <= BYTES_MAX);
             let reason = "the document is larger than 16 MiB, or has a zero byte in a field name";

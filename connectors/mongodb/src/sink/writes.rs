@@ -7,6 +7,7 @@ use super::config::{Name, TopicConfig};
 use super::documents::{document, unavailable_fields};
 use super::events;
 use super::literal_names::{constant, merged, pipeline};
+use super::native::{Conversion, FieldForms};
 use super::processors::{Documents, IdStrategy, Side};
 use crate::bson::{Bson, Document};
 
@@ -22,6 +23,15 @@ pub enum WriteModel {
     UpdateByBusinessKey,
     Delete,
     DeleteByBusinessKey,
+}
+
+impl WriteModel {
+    pub fn has_business_key(self) -> bool {
+        matches!(
+            self,
+            Self::ReplaceByBusinessKey | Self::UpdateByBusinessKey | Self::DeleteByBusinessKey
+        )
+    }
 }
 
 /// An entry in an insert, update or delete command.
@@ -65,7 +75,8 @@ impl Write {
     }
 }
 
-/// Builds the writes for a record. `now_ms` is the timestamp that some write models store.
+/// Builds the writes for a record. `now_ms` is the timestamp that some write models store. The
+/// writes are final unless `forms` [has unknown fields](FieldForms::has_unknown) afterward.
 ///
 /// # Errors
 /// Fails if the record is incompatible with the settings.
@@ -74,6 +85,7 @@ pub fn writes(
     record: &ConnectRecord,
     offset_id: Option<String>,
     now_ms: i64,
+    forms: &mut FieldForms,
 ) -> Result<(Namespace, Vec<Write>), ConnectError> {
     let value = document(&record.value, config.fills_defaults)
         .map_err(|error| ConnectError::data(format!("the value is {error}")))?;
@@ -93,7 +105,11 @@ pub fn writes(
         (Some(_), _) if config.model == WriteModel::Delete => {
             (WriteModel::Delete, id_in_key(&documents)?)
         }
-        (Some(value), _) => (config.model, value),
+        (Some(mut value), _) => {
+            let mut conversion = Conversion { config, namespace: &namespace, forms };
+            conversion.apply(&record.value.value, &mut value);
+            (config.model, value)
+        }
         (None, Some(model)) => (model, Document::from_field("_id", config.chain.id(&documents)?)),
         (None, None) => return Err(ConnectError::data("a null value needs delete.on.null.values")),
     };
@@ -112,18 +128,14 @@ fn write(
     use WriteModel::{DeleteByBusinessKey, ReplaceByBusinessKey, UpdateByBusinessKey};
     let filter = match model {
         WriteModel::Insert => return Ok(Write::insert(value)),
-        ReplaceByBusinessKey | UpdateByBusinessKey | DeleteByBusinessKey => {
-            match value.remove("_id") {
-                Some(Bson::Document(key)) if has_partial_id => flattened("", key),
-                Some(Bson::Document(key)) => key,
-                _ => {
-                    let hint = "hint: set document.id.strategy.overwrite.existing=true";
-                    return Err(ConnectError::data(format!(
-                        "the _id is not a business key; {hint}"
-                    )));
-                }
+        _ if model.has_business_key() => match value.remove("_id") {
+            Some(Bson::Document(key)) if has_partial_id => flattened("", key),
+            Some(Bson::Document(key)) => key,
+            _ => {
+                let hint = "hint: set document.id.strategy.overwrite.existing=true";
+                return Err(ConnectError::data(format!("the _id is not a business key; {hint}")));
             }
-        }
+        },
         _ => {
             let id = if model == WriteModel::Update {
                 value.remove("_id")
