@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::instants::epoch_ms;
+use ottla_connect_api::data::instants::{MS_NS, epoch_ms, epoch_ns};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal, long_number};
 use ottla_connect_api::json::Json;
 
 use crate::columns::{Column, ColumnType};
-use crate::scalars::{self, Allowances, Mismatch, Timestamp};
+use crate::scalars::{self, Allowances, Mismatch, TimeOfDay, Timestamp};
 
 pub const JSON: &str = "JSONEachRow";
 /// The maximum number of field names that a warning lists.
@@ -139,6 +139,14 @@ impl RowEncoder {
         let has_members =
             matches!(kind, ColumnType::Tuple(_) | ColumnType::Map(..) | ColumnType::Any);
         let scalar = match value {
+            _ if let Some(time) = schema.and_then(|schema| TimeOfDay::new(schema, value))
+                && let Some((json, is_exact)) = time.to_json(kind).map_err(error)? =>
+            {
+                if !is_exact {
+                    note(&mut self.truncated_fields, column);
+                }
+                Ok(json)
+            }
             Value::Struct(_) if let Some(digits) = long_number::text(value) => {
                 self.decimal(column, kind, digits)
             }
@@ -190,8 +198,12 @@ impl RowEncoder {
             // As for Connect's `Timestamp`, an integer column gets milliseconds.
             Value::String(_)
                 if matches!(kind, ColumnType::Integer(_) | ColumnType::WideInteger(_))
-                    && let Some(ms) = schema.and_then(|schema| epoch_ms(schema, value)) =>
+                    && let Some(ns) = schema.and_then(|schema| epoch_ns(schema, value)) =>
             {
+                if ns % MS_NS != 0 {
+                    note(&mut self.truncated_fields, column);
+                }
+                let ms = ns.div_euclid(MS_NS).try_into().map_err(|_| error(Mismatch::Range))?;
                 scalars::integer(kind, schema, ms, self.allowed)
             }
             Value::String(text) => match scalars::check_string(kind, text, self.allowed) {
@@ -397,8 +409,44 @@ mod tests {
     fn an_integer_column_gets_the_milliseconds_of_a_zoned_timestamp() {
         let zoned = r#""type":"string","name":"io.debezium.time.ZonedTimestamp""#;
         let time = r#""2024-02-29T10:34:56.123456Z""#;
-        let row = written(&mut RowEncoder::default(), "Int64", zoned, time);
+        let mut encoder = RowEncoder::default();
+        let row = written(&mut encoder, "Int64", zoned, time);
         assert_eq!(row.as_deref(), Ok(r#"{"c":1709202896123}"#));
+        assert_eq!(Vec::from_iter(&encoder.truncated_fields), ["c"]);
+    }
+
+    #[test]
+    fn a_time_of_day_takes_the_form_of_its_column() {
+        let micros = r#""type":"int64","name":"io.debezium.time.MicroTime""#;
+        let connect = r#""type":"int32","name":"org.apache.kafka.connect.data.Time""#;
+        for (kind, schema, time, expected, is_exact) in [
+            ("String", micros, "45296123456", r#""12:34:56.123456""#, true),
+            ("String", micros, "-3020399000001", r#""-838:59:59.000001""#, true),
+            ("String", connect, "45296123", r#""12:34:56.123000""#, true),
+            ("Int32", micros, "45296123456", "45296123", false),
+            ("Nullable(UInt32)", micros, "5000", "5", true),
+            ("Int32", connect, "45296123", "45296123", true),
+            ("Int64", micros, "45296123456", "45296123456", true),
+        ] {
+            let mut encoder = RowEncoder::default();
+            let row = written(&mut encoder, kind, schema, time);
+            assert_eq!(row, Ok(format!(r#"{{"c":{expected}}}"#)));
+            assert_eq!(encoder.truncated_fields.is_empty(), is_exact, "{kind}: {time}");
+        }
+        assert!(written(&mut RowEncoder::default(), "Int16", micros, "45296123456").is_err());
+    }
+
+    #[test]
+    fn a_number_beyond_the_range_of_doubles_fits_only_a_string() {
+        let json = Json::parse_exact(r#"{"c":1e999}"#).expect("JSON");
+        let data = JsonConverter::without_schemas(false).read(&json).expect("a map");
+        for kind in ["Float32", "Float64", "UInt256", "String"] {
+            let column = [("name", "c"), ("type", kind), ("default_type", "")];
+            let column = Json::object(column.map(|(name, text)| (name, text.into())));
+            let columns = [Column::from_description(&column).expect("a column")];
+            let row = RowEncoder::default().row(&columns, &data);
+            assert_eq!(row.is_ok(), kind == "String", "{kind}");
+        }
     }
 
     #[test]

@@ -8,10 +8,12 @@ use std::ops::RangeInclusive;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
-use ottla_connect_api::data::{Schema, logical};
+use ottla_connect_api::data::instants::{MICRO_TIME, MS_NS, epoch_ns};
+use ottla_connect_api::data::{Schema, Value, logical};
 use ottla_connect_api::json::Json;
 use ottla_connectors_common::decimal::{Decimal, Rounding};
 use ottla_connectors_common::instants::parse_instant;
+use ottla_connectors_common::time::clock_text;
 
 use crate::columns::ColumnType;
 
@@ -119,6 +121,43 @@ impl Timestamp {
     }
 }
 
+/// Nanoseconds since midnight. MySQL's times are durations, which can be negative or exceed a day.
+#[derive(Clone, Copy)]
+pub struct TimeOfDay(i128);
+
+impl TimeOfDay {
+    /// Reads a value of Connect's or Debezium's time types.
+    pub fn new(schema: &Schema, value: &Value) -> Option<TimeOfDay> {
+        match (schema.name.as_deref()?, value) {
+            (logical::TIME, Value::Date(ms)) => Some(TimeOfDay(i128::from(*ms) * MS_NS)),
+            ("io.debezium.time.Time" | MICRO_TIME | "io.debezium.time.NanoTime", _) => {
+                epoch_ns(schema, value).map(TimeOfDay)
+            }
+            _ => None,
+        }
+    }
+
+    /// Converts the time for a string column, or to milliseconds for an integer column that has at
+    /// most 32 bits, and returns whether the result is exact. Other columns get the original number.
+    pub fn to_json(self, kind: &ColumnType) -> Result<Option<(Json, bool)>, Mismatch> {
+        let TimeOfDay(ns) = self;
+        let narrow = |number: i128| i64::try_from(number).map_err(|_| Mismatch::Range);
+        Ok(match kind {
+            ColumnType::Text => {
+                let sign = if ns < 0 { "-" } else { "" };
+                let clock = clock_text(narrow(ns.abs() / 1000)?);
+                Some((format!("{sign}{clock}").into(), ns % 1000 == 0))
+            }
+            ColumnType::Integer(range) if *range.end() <= i128::from(u32::MAX) => {
+                let ms = ns / MS_NS;
+                in_range(range.contains(&ms))?;
+                Some((Json::Integer(narrow(ms)?), ns % MS_NS == 0))
+            }
+            _ => None,
+        })
+    }
+}
+
 /// Converts an integer. For a date or time column, it is interpreted in the column's unit.
 pub fn integer(
     kind: &ColumnType,
@@ -184,6 +223,9 @@ fn without_rounding_error(number: f64, scale: i64) -> Option<Json> {
 
 /// Converts a decimal number.
 pub fn decimal(kind: &ColumnType, digits: String, allowed: Allowances) -> Result<Json, Mismatch> {
+    // The server would store infinity, or wrap the number.
+    let is_finite = || digits.parse().is_ok_and(f64::is_finite);
+    in_range(matches!(kind, ColumnType::Text | ColumnType::Any) || is_finite())?;
     check_number(kind, &digits, allowed)?;
     Ok(if *kind == ColumnType::Text { Json::String(digits) } else { Json::Number(digits) })
 }

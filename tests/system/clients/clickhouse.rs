@@ -102,18 +102,23 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     let Some(clickhouse) = ClickHouse::start() else { return };
     let platform = Platform::start(&["plain", "typed.rows", "lines"]);
     clickhouse.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
-    clickhouse
-        .create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
+    clickhouse.create(
+        "typed",
+        "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String, clock String, ms Int32",
+    );
     clickhouse.create("lines", "id UInt32, name String");
     let rows =
         [r#"{"id":1,"name":"ä😀","tags":["a"],"unknown":{"a":1}}"#, "", r#"{"id":2,"name":null}"#];
     platform.write("plain", rows.map(|row| ("key", row)));
     let logical = "org.apache.kafka.connect.data";
+    let micros = r#""type":"int64","name":"io.debezium.time.MicroTime""#;
     let typed = format!(
         r#"{{"schema":{{"type":"struct","fields":[{{"field":"id","type":"int32"}},{{"field":"bytes","type":"bytes"}},
         {{"field":"day","type":"int32","name":"{logical}.Date"}},{{"field":"at","type":"int64","name":"{logical}.Timestamp"}},
+        {{"field":"clock",{micros}}},{{"field":"ms",{micros}}},
         {{"field":"price","type":"bytes","name":"{logical}.Decimal","parameters":{{"scale":"2"}}}}]}},
-        "payload":{{"id":1,"bytes":"AP8i","day":18000,"at":1600000000999,"price":"/ww="}}}}"#
+        "payload":{{"id":1,"bytes":"AP8i","day":18000,"at":1600000000999,"price":"/ww=",
+        "clock":45296123456,"ms":45296123456}}}}"#
     );
     platform.write("typed.rows", [("key", typed.as_str())]);
     platform.write("lines", [("key", "1,\"a,b\"\n"), ("key", "2,c")]);
@@ -133,8 +138,8 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     platform.configure("distrustful", &format!("{plain}\n{distrust}"));
     clickhouse.expect("SELECT * FROM plain ORDER BY id", r"1 ä😀 ['a'] 2 \N []");
     clickhouse.expect(
-        "SELECT id, day, at, price, hex(bytes) FROM typed",
-        "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22",
+        "SELECT id, day, at, price, hex(bytes), clock, ms FROM typed",
+        "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22 12:34:56.123456 45296123",
     );
     clickhouse.expect("SELECT * FROM lines ORDER BY id", "1 a,b 2 c");
     let worker = platform.worker();
