@@ -6,7 +6,7 @@ use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_file_formats::parquet::{self, Field, Primitive, TimeUnit, Type};
 use ottla_java::calendar::DAY_MS;
 
-use crate::native::{INSTANT, LOCAL_TIMESTAMP};
+use crate::native::{DAYS, INSTANT_US, LOCAL_MS, LOCAL_US};
 
 const PRECISION: &str = "connect.decimal.precision";
 /// The precision of a decimal whose schema does not specify it.
@@ -36,13 +36,14 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
     let is_utc = true;
     let kind = match (schema.kind, schema.name.as_deref()) {
         _ if schema.repeats().is_some() => return Err(to_error("its struct is recursive")),
-        (SchemaType::Int32, Some(logical::DATE)) => Primitive::Date.into(),
+        (SchemaType::Int32, Some(logical::DATE | DAYS)) => Primitive::Date.into(),
         (SchemaType::Int32, Some(logical::TIME)) => Primitive::Time { unit, is_utc }.into(),
         (SchemaType::Int64, Some(logical::TIMESTAMP)) => {
             Primitive::Timestamp { unit, is_utc }.into()
         }
-        (SchemaType::Int64, Some(name @ (INSTANT | LOCAL_TIMESTAMP))) => {
-            Primitive::Timestamp { unit: TimeUnit::Microseconds, is_utc: name == INSTANT }.into()
+        (SchemaType::Int64, Some(LOCAL_MS)) => Primitive::Timestamp { unit, is_utc: false }.into(),
+        (SchemaType::Int64, Some(name @ (INSTANT_US | LOCAL_US))) => {
+            Primitive::Timestamp { unit: TimeUnit::Microseconds, is_utc: name == INSTANT_US }.into()
         }
         (SchemaType::Bytes, Some(logical::DECIMAL)) => {
             let precision = schema

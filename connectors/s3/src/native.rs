@@ -1,16 +1,19 @@
 //! Converts Debezium's types to types that query engines can read: `VariableScaleDecimal` to its
-//! digits, and in Parquet, timestamps with microseconds to timestamp columns.
+//! digits, and in Parquet, dates and timestamps to columns of those types.
 //!
 //! An engine reads all of a topic's objects with one schema, so an existing archive must keep its
 //! column types. The types are converted only if the topic has an empty *marker* object. A task
-//! stores the marker if the first record that needs it finds the topic's directory empty.
+//! stores the marker if its first record finds the topic's directory empty. It does so whatever the
+//! record's types are, because a later schema may add a field that needs the conversion.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_connect_api::data::instants::{MICRO_TIMESTAMP, ZONED_TIMESTAMP, epoch_ns};
+use ottla_connect_api::data::instants::{
+    DATE, MICRO_TIMESTAMP, MILLI_TIMESTAMP, ZONED_TIMESTAMP, epoch_ns,
+};
 use ottla_connect_api::data::{
     Schema, SchemaAndValue, SchemaType, Struct, UNDECLARED, Value, long_decimal,
 };
@@ -23,9 +26,11 @@ use crate::existing::find;
 use crate::format::Format;
 use crate::shape::Part;
 
-/// Schema names of microseconds since 1970, in UTC and without a time zone.
-pub const INSTANT: &str = "timestamp-micros";
-pub const LOCAL_TIMESTAMP: &str = "local-timestamp-micros";
+/// Schema names of the integers that count time since 1970. A local timestamp has no time zone.
+pub const DAYS: &str = "ottla.connect.s3.date";
+pub const INSTANT_US: &str = "ottla.connect.s3.timestamp-micros";
+pub const LOCAL_MS: &str = "ottla.connect.s3.local-timestamp-millis";
+pub const LOCAL_US: &str = "ottla.connect.s3.local-timestamp-micros";
 
 /// Whether each topic has the marker.
 #[derive(Default)]
@@ -40,6 +45,9 @@ impl NativeTypes {
         record: &'a ConnectRecord,
     ) -> Result<Cow<'a, ConnectRecord>, StoreError> {
         let mut converted = Cow::Borrowed(record);
+        if !self.is_marked(store, config, record).await? {
+            return Ok(converted);
+        }
         for (part, format) in &config.parts {
             let original = match part {
                 Part::Value => &record.value,
@@ -47,7 +55,7 @@ impl NativeTypes {
                 Part::Headers => continue,
             };
             let Some(schema) = original.schema.as_ref() else { continue };
-            if needs_conversion(schema, format) && self.is_marked(store, config, record).await? {
+            if needs_conversion(schema, format) {
                 let value = native_value(&original.value, schema, format);
                 let native = SchemaAndValue::new(native_schema(schema, format), value);
                 let record = converted.to_mut();
@@ -68,8 +76,13 @@ impl NativeTypes {
         }
         let marker = config.partitioner.native_types_marker(&record.topic);
         // Another task stores the marker before its first object, so the marker is looked up last.
-        let objects = store.list(&config.partitioner.topic_directory(&record.topic), None).await?;
-        if objects.is_empty() {
+        let directory = config.partitioner.topic_directory(&record.topic);
+        let is_empty = match store.list(&directory, None).await {
+            // The user may list only the directories of the objects.
+            Err(StoreError::Rejected { .. }) => false,
+            objects => objects?.is_empty(),
+        };
+        if is_empty {
             match store.put(&marker, Bytes::new()).await {
                 // The user may write only to the topic's directory.
                 Err(StoreError::Rejected { .. }) => {}
@@ -85,14 +98,21 @@ impl NativeTypes {
     }
 }
 
-fn is_timestamp(schema: &Schema, format: &Format) -> bool {
-    format.is_parquet() && (schema.is(MICRO_TIMESTAMP) || schema.is(ZONED_TIMESTAMP))
+/// Returns the type and the name that a date or timestamp gets, or `None` if it is unchanged.
+fn time_type(schema: &Schema, format: &Format) -> Option<(SchemaType, &'static str)> {
+    Some(match (schema.kind, schema.name.as_deref().filter(|_| format.is_parquet())?) {
+        (SchemaType::Int32, DATE) => (SchemaType::Int32, DAYS),
+        (SchemaType::Int64, MILLI_TIMESTAMP) => (SchemaType::Int64, LOCAL_MS),
+        (SchemaType::Int64, MICRO_TIMESTAMP) => (SchemaType::Int64, LOCAL_US),
+        (SchemaType::String, ZONED_TIMESTAMP) => (SchemaType::Int64, INSTANT_US),
+        _ => return None,
+    })
 }
 
 fn needs_conversion(schema: &Schema, format: &Format) -> bool {
     let mut nested = schema.fields.iter().map(|field| &field.schema).chain(&schema.element);
     long_decimal::is_variable(schema)
-        || is_timestamp(schema, format)
+        || time_type(schema, format).is_some()
         || nested.any(|inner| needs_conversion(inner, format))
 }
 
@@ -104,9 +124,8 @@ fn native_schema(schema: &Arc<Schema>, format: &Format) -> Arc<Schema> {
         // A decimal column has one scale, so the digits are a string. JSON embeds them as a number.
         let embedded = format.is_json().then(|| (UNDECLARED.to_owned(), "true".to_owned()));
         Schema { parameters: Vec::from_iter(embedded), ..Schema::new(SchemaType::String) }
-    } else if is_timestamp(schema, format) {
-        let name = if schema.is(ZONED_TIMESTAMP) { INSTANT } else { LOCAL_TIMESTAMP };
-        Schema::new(SchemaType::Int64).named(name)
+    } else if let Some((kind, name)) = time_type(schema, format) {
+        Schema::new(kind).named(name)
     } else {
         Schema::clone(schema)
     };
@@ -124,7 +143,7 @@ fn native_value(value: &Value, schema: &Schema, format: &Format) -> Value {
         return Value::String(long_decimal::text(unscaled, scale));
     }
     match (value, &schema.element) {
-        (Value::String(text), _) if is_timestamp(schema, format) => {
+        (Value::String(text), _) if time_type(schema, format).is_some() => {
             let us = epoch_ns(schema, value).and_then(|ns| ns.div_euclid(1000).try_into().ok());
             let infinity = || text.ends_with("infinity").then(|| timestamp_us(text)).flatten();
             // The encoder rejects any other string.

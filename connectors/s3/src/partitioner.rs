@@ -10,7 +10,6 @@ use ottla_connectors_common::zone::Zone;
 use ottla_java::calendar::DAY_MS;
 
 use crate::keys::PARTITION_DURATION_MS;
-use crate::native::{INSTANT, LOCAL_TIMESTAMP};
 use crate::time::{PathFormat, ms_of};
 
 /// S3's maximum key length, minus room for the offset and extension.
@@ -306,10 +305,9 @@ fn field_ms(row: &SchemaAndValue, path: &str) -> Option<i64> {
         .as_ref()
         .and_then(|root| path.split('.').try_fold(root, |outer, name| Some(outer.field(name)?.1)));
     match (value, schema) {
-        (Value::Int64(us), Some(schema)) if schema.is(INSTANT) || schema.is(LOCAL_TIMESTAMP) => {
-            Some(us.div_euclid(1000))
+        (Value::Int32(_) | Value::Int64(_), Some(schema)) => {
+            epoch_ms(schema, value).or_else(|| ms_of(value))
         }
-        (Value::Int64(_), Some(schema)) => epoch_ms(schema, value).or_else(|| ms_of(value)),
         _ => ms_of(value),
     }
 }

@@ -133,13 +133,13 @@ impl S3Task {
     /// it was not processed.
     async fn append(
         &mut self,
-        record: &ConnectRecord,
+        original: &ConnectRecord,
         position: &RecordPosition,
         now_ms: i64,
     ) -> Result<Result<(), ConnectError>, ConnectError> {
         let store = &self.store;
         let config = &mut self.config;
-        let converted = self.native_types.convert(&**store, config, record).await;
+        let converted = self.native_types.convert(&**store, config, original).await;
         let record = &*converted.map_err(store_failure)?;
         let partition = self.partitions.entry(partition_of(position)).or_default();
         partition.reset_if_rewound(position);
@@ -152,7 +152,7 @@ impl S3Task {
                 .identity
                 .as_ref()
                 .and_then(|identity| identity.id_in_name(position.offset));
-            let mut arrival = match arrival(config, record, position, topic_id, now_ms) {
+            let mut arrival = match arrival(config, original, position, topic_id, now_ms) {
                 Ok(Some(arrival)) => arrival,
                 other => return Ok(other.map(drop)),
             };

@@ -108,11 +108,16 @@ impl Sink {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
+    /// Returns the keys in the bucket, except for the markers of native types.
+    fn keys(&self) -> Vec<String> {
+        self.store.keys().into_iter().filter(|key| !key.contains("_native-types/")).collect()
+    }
+
     /// Summarizes each object as its shortened key and the first number on each line:
     /// `partition=0/3: 3 4`.
     async fn objects(&self) -> Vec<String> {
         let mut objects = Vec::new();
-        for key in self.store.keys() {
+        for key in self.keys() {
             let (directory, name) =
                 key.trim_start_matches("topics/t/").split_once("t+0+").expect("a name");
             let offset: i64 = name.trim_end_matches(".json").parse().expect("an offset");

@@ -112,7 +112,7 @@ async fn upload_of_a_crashed_task_is_aborted() {
     assert_eq!(first.store.unfinished_uploads(), ["topics/t/partition=0/t+0+0000000010.json"]);
     let mut second = Sink::on(&first.store, "flush.size=10", 0);
     second.put(plain(0..20)).await;
-    assert_eq!((second.store.keys().len(), second.store.unfinished_uploads()), (2, Vec::new()));
+    assert_eq!((second.keys().len(), second.store.unfinished_uploads()), (2, Vec::new()));
 }
 
 #[tokio::test]

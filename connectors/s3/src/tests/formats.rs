@@ -19,7 +19,7 @@ async fn keys_and_headers_are_stored_with_values_and_tombstones_separately() {
         [with_header(number), with_header(SchemaAndValue::NULL), tombstone(), tombstone()];
     assert_eq!(sink.put(records).await, [1]);
     let mut objects = BTreeMap::new();
-    for key in sink.store.keys() {
+    for key in sink.keys() {
         objects.insert(key.replace(STEM, ""), sink.text(&key).await);
     }
     let expected = [
@@ -158,13 +158,13 @@ async fn null_becomes_the_default_only_on_request() {
                 "format.class={format} parquet.codec=none flush.size=1 {setting}"
             ));
             sink.put([record(0, 2, "a")]).await;
-            counts.push(sink.text(&sink.store.keys()[0]).await.matches("none").count());
+            counts.push(sink.text(&sink.keys()[0]).await.matches("none").count());
         }
         assert!(counts[0] < counts[1], "{format}: {counts:?}");
     }
 }
 
-/// Returns a record with the number 19.99 and two timestamps in Debezium's types.
+/// Returns a record with the number 19.99, timestamps and a date in Debezium's types.
 fn precise_record() -> ConnectRecord {
     let parts = [("scale", SchemaType::Int32), ("value", SchemaType::Bytes)];
     let parts = parts.map(|(name, kind)| Field::new(name, Schema::new(kind)));
@@ -173,10 +173,14 @@ fn precise_record() -> ConnectRecord {
     let price = Value::Struct(Struct { schema: Arc::new(variable.clone()), values });
     let local = Schema::new(SchemaType::Int64).named("io.debezium.time.MicroTimestamp");
     let zoned = Schema::new(SchemaType::String).named("io.debezium.time.ZonedTimestamp");
+    let coarse = Schema::new(SchemaType::Int64).named("io.debezium.time.Timestamp");
+    let day = Schema::new(SchemaType::Int32).named("io.debezium.time.Date");
     let fields = vec![
         ("price", variable, price),
         ("at", local, Value::Int64(1_709_210_096_123_456)),
         ("sent", zoned, Value::String("1970-01-01T00:00:00.000001Z".to_owned())),
+        ("seen", coarse, Value::Int64(2)),
+        ("day", day, Value::Int32(19_782)),
     ];
     record_of(1, fields)
 }
@@ -196,12 +200,24 @@ async fn only_a_new_archive_stores_a_variable_scale_decimal_as_a_number() {
 }
 
 #[tokio::test]
+async fn a_decimal_that_is_added_to_a_new_archive_is_a_number() {
+    let mut first = Sink::new("flush.size=1");
+    first.put(plain(0..1)).await;
+    let restarted = Sink::on(&first.store, "flush.size=1", 2);
+    for (offset, mut sink) in [(1, first), (2, restarted)] {
+        assert!(sink.put([precise_record()]).await.is_empty());
+        let text = sink.text(&format!("topics/t/partition=0/t+0+{offset:010}.json")).await;
+        assert!(text.starts_with(r#"{"price":19.99,"#), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn parquet_and_directories_understand_precise_types() {
     use parquet::Value as Cell;
     let by_day = "partitioner.class=io.confluent.connect.storage.partitioner.DailyPartitioner \
         locale=en timezone=UTC timestamp.extractor=RecordField timestamp.field=at flush.size=1";
     let stem = "topics/t/year=2024/month=02/day=29/t+0+0000000000";
-    let mut sink = Sink::new(&format!("format.class={AVRO} {by_day}"));
+    let mut sink = Sink::new(&format!("format.class={AVRO} {by_day} timestamp.field=day"));
     assert!(sink.put([precise_record()]).await.is_empty());
     assert!(sink.text(&format!("{stem}.avro")).await.contains("19.99"));
 
@@ -213,6 +229,11 @@ async fn parquet_and_directories_understand_precise_types() {
         let kind = parquet::Primitive::Timestamp { unit: parquet::TimeUnit::Microseconds, is_utc };
         assert_eq!(reader.schema().fields[index].kind, kind.into());
     }
-    let row = vec![Cell::String("19.99".into()), Cell::Long(1_709_210_096_123_456), Cell::Long(1)];
+    let unit = parquet::TimeUnit::Milliseconds;
+    let coarse = parquet::Primitive::Timestamp { unit, is_utc: false };
+    assert_eq!(reader.schema().fields[3].kind, coarse.into());
+    assert_eq!(reader.schema().fields[4].kind, parquet::Primitive::Date.into());
+    let mut row = vec![Cell::String("19.99".into()), Cell::Long(1_709_210_096_123_456)];
+    row.extend([Cell::Long(1), Cell::Long(2), Cell::Int(19_782)]);
     assert_eq!(Vec::from_iter(reader), [Ok(row)]);
 }

@@ -6,7 +6,7 @@ use super::*;
 async fn offsets_are_committed_up_to_the_end_of_uploaded_objects() {
     let mut sink = Sink::new("");
     sink.put(plain(0..7)).await;
-    assert_eq!(sink.store.keys()[0], "topics/t/partition=0/t+0+0000000000.json");
+    assert_eq!(sink.keys()[0], "topics/t/partition=0/t+0+0000000000.json");
     assert_eq!(sink.objects().await, ["partition=0/0: 0 1 2", "partition=0/3: 3 4 5"]);
     assert_eq!(sink.committable().await, Some(6));
 }
@@ -18,7 +18,7 @@ async fn extra_slashes_do_not_create_empty_directories() {
          topics.dir=/raw//zone/ path.format=/YYYY//HH.SSSZ/ timezone=Asia/Kolkata"
     ));
     sink.put((0..3).map(|id| ConnectRecord { timestamp: Some(0), ..record(id, 1, "a") })).await;
-    assert_eq!(sink.store.keys(), ["raw/zone/t/1970/05.000+0530/t+0+0000000000.json"]);
+    assert_eq!(sink.keys(), ["raw/zone/t/1970/05.000+0530/t+0+0000000000.json"]);
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn files_rotate_at_the_memory_and_open_file_limits() {
             "{PARTITIONER}.FieldPartitioner partition.field.name=id flush.size=1000 {bound}"
         ));
         sink.put(plain(0..100)).await;
-        let stored = sink.store.keys().len() as i64;
+        let stored = sink.keys().len() as i64;
         assert!((87..100).contains(&stored), "{bound}: {stored}");
         assert_eq!(sink.committable().await, Some(stored));
     }
@@ -100,5 +100,5 @@ async fn routed_records_keep_the_topic_that_was_read_in_their_names() {
         "flush.size=1 topics.dir= file.delim=# filename.offset.zero.pad.width=2 s3.schema.partition.affix.type=PREFIX",
     );
     sink.put([ConnectRecord { topic: "all".to_owned(), ..record(0, 1, "a") }]).await;
-    assert_eq!(sink.store.keys(), ["all/schema_name=Row/partition=0/t#0#00.json"]);
+    assert_eq!(sink.keys(), ["all/schema_name=Row/partition=0/t#0#00.json"]);
 }

@@ -11,6 +11,7 @@ async fn only_a_recreated_topic_has_its_id_in_object_names() {
         Sink::on(&store, "", 0).with_topic_id(topic_id).put(plain(0..3)).await;
     }
     let keys = [
+        "topics/_native-types/t",
         "topics/_topic-ids/t/0/A",
         "topics/_topic-ids/t/0/B.0",
         "topics/_topic-ids/t/0/C.0",
