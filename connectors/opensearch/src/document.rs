@@ -5,7 +5,6 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
-use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::instants::{MICRO_TIMESTAMP, epoch_ms};
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
@@ -18,7 +17,6 @@ use crate::keys::Vendor;
 
 /// A data stream's timestamp field, unless its template names a different field.
 pub const TIMESTAMP: &str = "@timestamp";
-const DEBEZIUM_DATE: &str = "io.debezium.time.Date";
 
 /// Builds documents from records.
 pub struct DocumentBuilder<'a> {
@@ -70,20 +68,32 @@ impl<'a> DocumentBuilder<'a> {
         };
         let is_date =
             || matches!(mapping.get("type").and_then(Json::as_str), Some("date" | "date_nanos"));
+        let format = || mapping.get("format").and_then(Json::as_str);
+        let reads_iso = || format().is_none_or(|format| format.contains("date_optional_time"));
+        let date = |ms: i64| match ms {
+            // The server tries ISO 8601 first, and would take these numbers for years.
+            -999_999_999..=-1000 | 1000..=9999 if reads_iso() => {
+                zoned_timestamp_text(ms * 1000, 3).into()
+            }
+            _ => Json::Integer(ms),
+        };
         Ok(match (value, schema.key.as_deref(), schema.element.as_deref()) {
-            (Value::Date(ms), ..) if is_date() => Json::Integer(*ms),
-            (Value::Int32(days), ..) if schema.is(DEBEZIUM_DATE) && is_date() => {
-                Json::Integer(i64::from(*days) * DAY_MS)
+            (Value::Date(ms), ..) if is_date() => date(*ms),
+            (Value::Int64(us), ..)
+                if schema.is(MICRO_TIMESTAMP)
+                    && format().is_some_and(|format| format.contains("epoch_micros")) =>
+            {
+                Json::Integer(*us)
             }
             // The server would read a number as milliseconds.
-            (Value::Int64(us), ..) if schema.is(MICRO_TIMESTAMP) && is_date() => {
+            (Value::Int64(us), ..) if schema.is(MICRO_TIMESTAMP) && is_date() && reads_iso() => {
                 zoned_timestamp_text(*us, 6).into()
             }
-            (Value::Int64(_), ..)
+            (Value::Int32(_) | Value::Int64(_), ..)
                 if is_date()
                     && let Some(ms) = epoch_ms(schema, value) =>
             {
-                Json::Integer(ms)
+                date(ms)
             }
             (Value::Decimal(number), ..)
                 if number.unscaled.unsigned_abs() < 10_u128.pow(f64::DIGITS) =>
@@ -213,14 +223,14 @@ impl<'a> DocumentBuilder<'a> {
     }
 }
 
-/// Returns a field that has one of Debezium's timestamp types, in milliseconds.
+/// Returns a field that has one of Debezium's date or time types, in milliseconds.
 fn field_ms(record: &ConnectRecord, name: &str) -> Option<i64> {
     let Value::Struct(row) = &record.value.value else { return None };
     epoch_ms(row.schema.field(name)?.1, row.get(name)?)
 }
 
 /// Returns the mapping of an object's field, or null. The server nests a name that has dots.
-fn property<'a>(mapping: &'a Json, name: &str) -> &'a Json {
+pub fn property<'a>(mapping: &'a Json, name: &str) -> &'a Json {
     let found = name.split('.').try_fold(mapping, |outer, part| outer.get("properties")?.get(part));
     found.unwrap_or(&Json::Null)
 }
@@ -240,6 +250,8 @@ fn long_number(unscaled: &[u8], scale: i32) -> Json {
 
 #[cfg(test)]
 mod tests {
+    use ottla_connect_api::data::calendar::DAY_MS;
+
     use super::*;
     use crate::tests::{config, record, typed};
 

@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::config::SinkConfig;
 use crate::document::{DocumentBuilder, TIMESTAMP};
 use crate::keys::Vendor;
-use crate::mapping::properties;
+use crate::mapping::{properties, unmapped};
 use crate::origins::TOPIC_IDS;
 use crate::response::error_in;
 
@@ -59,13 +59,10 @@ impl Indices {
         let mut found = found.ok_or_else(|| missing(name))?;
         let adds_fields = config.targets.is_stream || (is_new && config.vendor == Vendor::Aiven);
         if let Some(schema) = schema.filter(|_| adds_fields || !has_mapping(&found)) {
-            put_mapping(cluster, config, name, schema).await?;
+            put_mapping(cluster, config, name, schema, newest_mapping(&found)).await?;
             found = mappings(cluster, name).await?.ok_or_else(|| missing(name))?;
         }
-        // After a rollover, the index with the last name receives the documents.
-        let newest = found.members().iter().max_by_key(|(index_name, _)| index_name);
-        let mapping = newest.and_then(|(_, index)| index.get("mappings")).unwrap_or(&Json::Null);
-        self.known.insert(name.to_owned(), schema.map(|_| mapping.clone()));
+        self.known.insert(name.to_owned(), schema.map(|_| newest_mapping(&found).clone()));
         Ok(schema.is_some())
     }
 
@@ -113,6 +110,12 @@ pub fn missing(name: &str) -> ConnectError {
 /// Parses a response body, or returns null if it is not JSON.
 pub fn json_of(response: &Response<Bytes>) -> Json {
     Json::parse(response.body()).unwrap_or(Json::Null)
+}
+
+/// Returns the mapping of the index with the last name, which receives the documents after a rollover.
+fn newest_mapping(indices: &Json) -> &Json {
+    let newest = indices.members().iter().max_by_key(|(index_name, _)| index_name);
+    newest.and_then(|(_, index)| index.get("mappings")).unwrap_or(&Json::Null)
 }
 
 /// Returns whether any index has a mapping, apart from the sink's own list of topic IDs.
@@ -184,8 +187,9 @@ async fn put_mapping(
     config: &SinkConfig,
     name: &str,
     schema: &Schema,
+    existing: &Json,
 ) -> Result<(), AttemptError> {
-    let mut fields = properties(&DocumentBuilder::new(config), schema);
+    let mut fields = unmapped(&properties(&DocumentBuilder::new(config), schema), existing);
     // A data stream's timestamp field is always a date, regardless of its type in the schema.
     fields.retain(|(name, _)| !config.targets.is_stream || name != timestamp_field(config));
     if fields.is_empty() {

@@ -216,12 +216,18 @@ fn types_and_bad_records(fixture: &Fixture) -> Value {
     ];
     fixture.write("Orders", records);
     let documents = json!({
-        "full": {"count": 1, "price": 12.34, "at": 1500, "sizes": [{"key": 1, "value": "s"}]},
+        "full": {"count": 1, "price": 12.34, "at": "1970-01-01T00:00:01.500Z",
+            "sizes": [{"key": 1, "value": "s"}]},
         "wider": {"count": 5, "note": "new"}});
     for index in ["orders", "current"] {
         fixture.expect(index, &documents);
         let types = ["count", "price", "at", "note"].map(|field| fixture.type_of(index, field));
         assert_eq!(types, ["integer", "double", "date", "text"], "{index}");
+    }
+    // The server takes the number 1500 for a year.
+    for (query, hits) in [("at:1970-01-01", 1), ("at:1500", 0)] {
+        let found = fixture.engine.request("GET", &format!("/orders/_count?q={query}"), None);
+        assert_eq!(found.expect("the server responds")["count"], hits, "{query}");
     }
     let dead_letters =
         wait(|| Some(fixture.dead_letters("dead")).filter(|dead_letters| dead_letters.len() >= 3));
@@ -381,11 +387,16 @@ fn dates_nulls_and_moved_keys(fixture: &Fixture) {
     assert_eq!(status, 201, "{response}");
     let fields = [
         json!({"field": "day", "type": "int32", "name": "org.apache.kafka.connect.data.Date"}),
+        json!({"field": "eve", "type": "int32", "name": "io.debezium.time.Date"}),
+        json!({"field": "born", "type": "int32", "name": "io.debezium.time.Date"}),
         json!({"field": "count", "type": "int32", "optional": true, "default": 10}),
         json!({"field": "text", "type": "string"}),
     ];
     let write = |partition: i32, count: Value, text: &str| {
-        let value = typed(&fields, json!({"day": 20_500, "count": count, "text": text}));
+        let value = typed(
+            &fields,
+            json!({"day": 20_500, "eve": -1, "born": -3653, "count": count, "text": text}),
+        );
         let record = ProducerRecord::new("stock", value.expect("a value").to_string());
         let record = ProducerRecord { partition: Some(partition), ..record.with_key("k") };
         fixture.runtime.block_on(async {
@@ -396,7 +407,8 @@ fn dates_nulls_and_moved_keys(fixture: &Fixture) {
         });
     };
     let expect = |count: Value, text: &str| {
-        let document = json!({"day": 1_771_200_000_000_i64, "count": count, "text": text});
+        let document = json!({"day": 1_771_200_000_000_i64, "eve": "1969-12-31T00:00:00.000Z",
+            "born": -315_619_200_000_i64, "count": count, "text": text});
         fixture.expect("stock", &json!({"k": document}));
     };
     let unavailable = "__debezium_unavailable_value";
@@ -404,7 +416,9 @@ fn dates_nulls_and_moved_keys(fixture: &Fixture) {
     write(0, json!(2), unavailable);
     write(0, Value::Null, unavailable);
     expect(Value::Null, "long");
-    for (query, hits) in [("day:2026-02-16", 1), ("count:10", 0)] {
+    for (query, hits) in
+        [("day:2026-02-16", 1), ("eve:1969-12-31", 1), ("born:1960-01-01", 1), ("count:10", 0)]
+    {
         let found = fixture.engine.request("GET", &format!("/stock/_count?q={query}"), None);
         assert_eq!(found.expect("the server responds")["count"], hits, "{query}");
     }
