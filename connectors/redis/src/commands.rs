@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
-use ottla_connect_api::data::{Schema, Value, long_number};
+use ottla_connect_api::data::{Schema, Value, long_decimal, long_number};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
@@ -112,8 +112,9 @@ fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
     if is_integer(value)
         || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
         || long_number::text(value).is_some()
+        || long_decimal::variable(value).is_some()
     {
-        Ok(text(value))
+        field_text(None, value)
     } else {
         Err(type_error("value", "a number"))
     }
@@ -289,6 +290,19 @@ mod tests {
         let row = Value::Struct(Struct { schema: Schema::structure(fields).into(), values });
         assert_eq!(words("", Value::Null, row.clone()), "XADD t * a 1.5");
         assert_eq!(words("replace.null.with.default=true", Value::Null, row), "XADD t * a 1.5 b 7");
+    }
+
+    #[test]
+    fn a_variable_scale_decimal_is_a_number() {
+        let parts = [("scale", SchemaType::Int32), ("value", SchemaType::Bytes)];
+        let parts = parts.map(|(name, kind)| Field::new(name, Schema::new(kind)));
+        let schema = Schema::structure(parts.into()).named("io.debezium.data.VariableScaleDecimal");
+        let values = vec![Value::Int32(1), Value::Bytes(vec![15].into())];
+        let number = Value::Struct(Struct { schema: schema.clone().into(), values });
+        assert_eq!(words("type=ZSET", Value::Int32(7), number.clone()), "ZADD t 1.5 7");
+        let schema = Schema::structure(vec![Field::new("a", schema)]).into();
+        let row = Value::Struct(Struct { schema, values: vec![number] });
+        assert_eq!(words("type=JSON", Value::Int32(7), row), r#"JSON.SET t:7 $ {"a":1.5}"#);
     }
 
     #[test]

@@ -114,9 +114,6 @@ mod tests {
             let read = JsonConverter::with_schemas().read(&json).unwrap();
             let text = field_text(read.schema.as_deref(), &read.value).unwrap();
             assert_eq!(&*text, expected.as_bytes());
-            let json = JsonConverter::without_schemas(false).with_plain_variable_decimals();
-            let json = json.embedding_undeclared().to_json(read.schema.as_deref(), &read.value);
-            assert_eq!(json.unwrap().to_string().trim_matches('"'), expected);
         }
     }
 }
