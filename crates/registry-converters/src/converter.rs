@@ -21,7 +21,7 @@ use ottla_serializers::{
 use parking_lot::Mutex;
 
 use crate::evolution::{self, Registration};
-use crate::options;
+use crate::{options, untyped};
 
 /// Maximum number of cached schemas. A full cache is cleared.
 const SCHEMAS_MAX: usize = 1000;
@@ -117,6 +117,8 @@ struct Writer {
     topic: String,
     connect: Option<Arc<Schema>>,
     schema: WriterSchema,
+    /// The values' schema with the types that the subject knows for its untyped fields, if any.
+    completed: Option<Arc<Schema>>,
     /// The schema that values must be written with instead of their own.
     evolved: Option<Arc<Schema>>,
     /// Time of the last registry lookup.
@@ -131,6 +133,12 @@ impl Writer {
             (known, schema) => known.is_none() && schema.is_none(),
         };
         self.topic == topic && is_same
+    }
+
+    /// Returns true if this writer omits a field for which `schema` has a type.
+    fn lacks_types_of(&self, schema: &Schema) -> bool {
+        let own = self.completed.as_ref().or(self.connect.as_ref());
+        own.is_some_and(|own| untyped::with_types(own, schema).is_some())
     }
 }
 
@@ -189,16 +197,22 @@ impl<F: Format> RegistryConverter<F> {
         schema: Option<&Arc<Schema>>,
     ) -> Result<(), ConnectError> {
         let failed = |error: Error| self.failed("serialize", topic, &error);
-        let typed = schema.and_then(|schema| evolution::without_untyped(schema));
-        let written = typed.as_ref().or(schema);
-        let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(written)?);
         let registration = Registration {
             format: &self.format,
             settings: &self.writing,
             registry: &self.registry,
             topic,
         };
-        let resolved = registration.resolve(written.map(Arc::as_ref), &described).await;
+        let searched = untyped::completed(&registration, schema).await;
+        let completed = searched.as_ref().ok().cloned().flatten();
+        let own = completed.as_ref().or(schema);
+        let typed = own.and_then(|own| evolution::without_untyped(own));
+        let written = typed.as_ref().or(own).cloned();
+        let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(written.as_ref())?);
+        let resolved = match searched {
+            Ok(_) => registration.resolve(written.as_deref(), &described).await,
+            Err(outage) => Err(outage),
+        };
         let subject = format!("the schema for {}", self.describe(topic));
         if let (Err(error), Some(known)) = (&resolved, self.writer(topic, schema))
             && error.is_outage()
@@ -217,9 +231,13 @@ impl<F: Format> RegistryConverter<F> {
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();
-        let writer = Writer { topic, connect, schema: registered, evolved, looked_up_at: found };
+        let writer =
+            Writer { topic, connect, schema: registered, completed, evolved, looked_up_at: found };
         let mut writers = self.writers.lock();
         writers.retain(|one| !one.is_for(&writer.topic, schema));
+        if let Some(written) = written.filter(|_| self.writing.config().auto_register) {
+            writers.retain(|one| one.topic != writer.topic || !one.lacks_types_of(&written));
+        }
         if writers.len() == SCHEMAS_MAX {
             writers.clear();
         }
@@ -361,6 +379,10 @@ impl<F: Format> Converter for RegistryConverter<F> {
             .writing
             .frame(&writer.schema, path.as_deref(), &mut out)
             .map_err(|error| self.failed("serialize", topic, &error))?;
+        let completed = writer.completed.as_ref().map(|schema| {
+            SchemaAndValue::new(Arc::clone(schema), untyped::with_schema(&value.value, schema))
+        });
+        let value = completed.as_ref().unwrap_or(value);
         let evolved = writer.evolved.as_ref().map(|schema| {
             SchemaAndValue::new(Arc::clone(schema), evolution::with_schema(&value.value, schema))
         });

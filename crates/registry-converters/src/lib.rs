@@ -6,6 +6,7 @@
 //! - `avro`, `json_schema`, `protobuf`: the mapping for each format
 //! - `avro_encoder`: the Avro mapping without a registry, for files
 //! - `evolution`: registration of a source's schema after a migration
+//! - `untyped`: types for the nulls and empty arrays of an outbox payload
 //! - `struct_cache`: a cache for types that occur repeatedly in a schema
 //! - `options`: settings that affect the mapping
 
@@ -21,6 +22,7 @@ mod leaves;
 mod options;
 mod protobuf;
 mod struct_cache;
+mod untyped;
 
 use ottla_connect_api::convert::ConverterPlugin;
 

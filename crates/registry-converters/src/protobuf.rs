@@ -34,6 +34,8 @@ const KIND: &str = "io.confluent.connect.protobuf.Type";
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 /// Parameter that holds a field number which a message no longer uses.
 const RESERVED: &str = "ottla.connect.protobuf.reserved";
+/// Prefix of the parameters that declare, by name, the nested messages of a message's last version.
+const FORMER: &str = "ottla.connect.protobuf.former.";
 const PRECISION: &str = "connect.decimal.precision";
 /// The field parameter that stores the name of a Connect schema.
 const NAME: &str = "connect.name";

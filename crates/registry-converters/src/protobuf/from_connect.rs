@@ -7,8 +7,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{NAME_REQUIRED, Schema, SchemaType as Type, logical};
 
 use super::{
-    ENUM, KIND, NAME, PRECISION, Presence, Protobuf, RESERVED, TAG, UNION, WRAPPERS, has_wrapper,
-    wrapper,
+    ENUM, FORMER, KIND, NAME, PRECISION, Presence, Protobuf, RESERVED, TAG, UNION, WRAPPERS,
+    has_wrapper, wrapper,
 };
 
 /// The options in Google's `wrappers.proto`, which is the schema for non-struct values.
@@ -154,6 +154,11 @@ impl File<'_> {
             let _ = writeln!(fields, "{label}{kind} {} = {tag}{options};", field.name);
         }
         fields.extend(parameter(schema, RESERVED).map(|tag| format!("reserved {tag};\n")));
+        for (name, declaration) in &schema.parameters {
+            if name.strip_prefix(FORMER).is_some_and(|name| !inner.names.contains(name)) {
+                inner.text.push_str(declaration);
+            }
+        }
         self.open.truncate(depth);
         Ok(format!("message {name} {{\n{fields}{}}}\n", inner.text))
     }
@@ -240,10 +245,7 @@ impl File<'_> {
             let (_, name) = found.ok_or_else(missing)?;
             return Ok((name.clone(), String::new()));
         }
-        let mut name = self.name(schema);
-        if name == field {
-            name.push_str("Message");
-        }
+        let name = message_name(&self.name(schema), field);
         if inner.names.insert(name.clone()) {
             inner.text.push_str(&self.message(&name, schema)?);
         }
@@ -339,6 +341,11 @@ fn enumeration(schema: &Schema, inner: &mut Inner) -> String {
         let _ = writeln!(inner.text, "enum {name} {{\n{}\n}}", symbols.join("\n"));
     }
     name
+}
+
+/// Returns the name of a struct's message, which must differ from the name of its field.
+pub fn message_name(name: &str, field: &str) -> String {
+    if name == field { format!("{name}Message") } else { name.to_owned() }
 }
 
 /// Returns the name of a map's entry message: `InStockEntry` for `in_stock`.
