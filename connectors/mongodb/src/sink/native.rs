@@ -1,5 +1,5 @@
-//! Converts Debezium's types to BSON's: dates and timestamps to dates, and `VariableScaleDecimal` to
-//! `Decimal128`.
+//! Converts Debezium's types to BSON's: `Date` and `Timestamp` to dates, and `VariableScaleDecimal` to
+//! `Decimal128`. A BSON date has only milliseconds, so more precise timestamps keep their form.
 //!
 //! A query matches only values of one type, so a field that a collection already has in Debezium's
 //! form keeps that form. The collection itself tells which form a field has: the task asks once for
@@ -9,9 +9,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use ottla_connect_api::data::instants::{
-    DATE, MICRO_TIMESTAMP, MILLI_TIMESTAMP, MS_NS, ZONED_TIMESTAMP, epoch_ns,
-};
+use ottla_connect_api::data::instants::{DATE, MILLI_TIMESTAMP, epoch_ms};
 use ottla_connect_api::data::{Schema, Struct, Value, long_decimal};
 
 use super::config::TopicConfig;
@@ -20,8 +18,6 @@ use super::writes::Namespace;
 use crate::bson::{Bson, Document};
 use crate::client::{Connection, MongoError};
 
-const TIMES: [&str; 5] =
-    [DATE, MILLI_TIMESTAMP, MICRO_TIMESTAMP, "io.debezium.time.NanoTimestamp", ZONED_TIMESTAMP];
 /// The time limit for finding a value. A new field would make the server read the whole collection.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 const TIME_LIMIT_EXCEEDED: i64 = 50;
@@ -87,10 +83,8 @@ async fn find(
     connection: &mut Connection,
     ((database, collection), path): &FieldName,
 ) -> Result<Option<Bson>, MongoError> {
-    let list = |words: &[&str]| Bson::Array(words.iter().copied().map(Bson::from).collect());
-    // An infinite `ZonedTimestamp` is a string in both forms.
-    let has_value = Document::from_field("$type", list(&["number", "date", "object", "string"]))
-        .with("$nin", list(&["infinity", "-infinity"]));
+    let types = ["number", "date", "object", "string"].map(Bson::from);
+    let has_value = Document::from_field("$type", Bson::Array(types.into()));
     let limit = SEARCH_TIME_MAX.min(connection.io_timeout / 2);
     let command = Document::from_field("find", collection.as_str())
         .with("filter", Document::from_field(path, has_value))
@@ -121,9 +115,7 @@ fn has_type_of(found: &Bson, steps: &[&str], original: &Bson) -> bool {
         }
         (_, []) => matches!(
             (found, original),
-            (Int32(_) | Int64(_), Int32(_) | Int64(_))
-                | (Bson::String(_), Bson::String(_))
-                | (Bson::Document(_), Bson::Document(_))
+            (Int32(_) | Int64(_), Int32(_) | Int64(_)) | (Bson::Document(_), Bson::Document(_))
         ),
         _ => false,
     }
@@ -166,14 +158,11 @@ impl Conversion<'_> {
     }
 
     fn value(&mut self, schema: &Schema, value: &Value, stored: &mut Bson, path: &str) {
-        if let Some((native, is_exact)) = native(schema, value) {
+        if let Some(native) = native(schema, value) {
             // A post-processor may have changed the value, or renamed another field to this name.
             if bson(Some(schema), value, false).is_ok_and(|original| original == *stored)
                 && self.is_native(path, stored)
             {
-                if !is_exact {
-                    warn_about_truncation(self.namespace, path);
-                }
                 *stored = native;
             }
             return;
@@ -202,7 +191,7 @@ impl Conversion<'_> {
 }
 
 fn is_time(schema: &Schema) -> bool {
-    schema.name.as_deref().is_some_and(|name| TIMES.contains(&name))
+    matches!(schema.name.as_deref(), Some(DATE | MILLI_TIMESTAMP))
 }
 
 fn is_convertible(schema: &Schema) -> bool {
@@ -210,22 +199,10 @@ fn is_convertible(schema: &Schema) -> bool {
     is_time(schema) || long_decimal::is_variable(schema) || nested.any(|one| is_convertible(one))
 }
 
-/// Returns a value in BSON's type, and whether that type holds all of the value.
-fn native(schema: &Schema, value: &Value) -> Option<(Bson, bool)> {
-    if let Some((unscaled, scale)) = long_decimal::variable(value) {
-        return Some((number(&long_decimal::text(unscaled, scale)), true));
+/// Returns a value in BSON's type.
+fn native(schema: &Schema, value: &Value) -> Option<Bson> {
+    match long_decimal::variable(value) {
+        Some((unscaled, scale)) => Some(number(&long_decimal::text(unscaled, scale))),
+        None => epoch_ms(schema, value).filter(|_| is_time(schema)).map(Bson::Date),
     }
-    let ns = epoch_ns(schema, value).filter(|_| is_time(schema))?;
-    let is_infinite = matches!(value, Value::Int64(i64::MIN | i64::MAX));
-    Some((Bson::Date(ns.div_euclid(MS_NS).try_into().ok()?), ns % MS_NS == 0 || is_infinite))
-}
-
-fn warn_about_truncation((database, collection): &Namespace, path: &str) {
-    ottla_connect_warnings::warn(
-        &format!("times of {database}.{collection}"),
-        format_args!(
-            "{path} in {database}.{collection} is truncated to the milliseconds of a BSON date; \
-             hint: to keep all digits, use the Cast transform"
-        ),
-    );
 }

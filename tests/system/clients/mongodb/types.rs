@@ -5,8 +5,9 @@ use crate::clients::stores::{Platform, until};
 
 const PACKAGE: &str = "com.mongodb.kafka.connect.sink";
 const DAY: &str = r#"{"field":"day","type":"int32","name":"io.debezium.time.Date"}"#;
-const FIELDS: &str = r#"{"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"},
-    {"field":"sent","type":"array","items":{"type":"string","name":"io.debezium.time.ZonedTimestamp"}},
+const FIELDS: &str = r#"{"field":"at","type":"int64","name":"io.debezium.time.Timestamp"},
+    {"field":"sent","type":"array","items":{"type":"int64","name":"io.debezium.time.Timestamp"}},
+    {"field":"exact","type":"int64","name":"io.debezium.time.MicroTimestamp"},
     {"field":"price","type":"struct","name":"io.debezium.data.VariableScaleDecimal",
      "fields":[{"field":"scale","type":"int32"},{"field":"value","type":"bytes"}]}"#;
 
@@ -17,11 +18,11 @@ fn only_new_fields_get_dates_and_decimals() {
     let typed = |fields: &str, payload: &str| {
         format!(r#"{{"schema":{{"type":"struct","fields":[{fields}]}},"payload":{{{payload}}}}}"#)
     };
-    let payload = r#""day":1,"at":1000001,"sent":["1970-01-01T02:00:02+02:00","infinity"],
+    let payload = r#""day":1,"at":1000,"sent":[2000],"exact":1000001,
         "price":{"scale":2,"value":"B88="}"#;
     let record = (typed(DAY, r#""day":1"#), typed(&format!("{DAY},{FIELDS}"), payload));
     platform.write("t", [record.clone(), record]);
-    mongo.insert("d", "old", 1..2, "at: NumberLong(5), sent: ['x'], cost: {scale: 0}");
+    mongo.insert("d", "old", 1..2, "at: NumberLong(5), sent: [1], cost: {scale: 0}");
     mongo.insert("d", "old", 2..3, "at: null");
     let sink = format!(
         "{SINK}\nconnection.uri=mongodb://{}\ntopics=t\ndatabase=d\nkey.converter=JsonConverter
@@ -39,19 +40,13 @@ fn only_new_fields_get_dates_and_decimals() {
     }
 
     let day = r#""day": {"$date": "1970-01-02T00:00:00Z"}"#;
-    let native = r#""at": {"$date": "1970-01-01T00:00:01Z"}, "sent": [{"$date": "1970-01-01T00:00:02Z"}, "infinity"], "price": {"$numberDecimal": "19.99"}"#;
+    let native = r#""at": {"$date": "1970-01-01T00:00:01Z"}, "sent": [{"$date": "1970-01-01T00:00:02Z"}], "exact": 1000001, "price": {"$numberDecimal": "19.99"}"#;
     mongo.expect("d", "new", &format!(r#"[{{"_id": {{"day": 1}}, {day}, {native}}}]"#));
     let all = |name| mongo.all("d", name, super::Style::Relaxed);
-    let kept =
-        r#""at": 1000001, "sent": ["1970-01-01T02:00:02+02:00", "infinity"], "cost": {"scale": 2,"#;
+    let kept = r#""at": 1000, "sent": [2000], "exact": 1000001, "cost": {"scale": 2,"#;
     until(|| all("old"), |all| all.contains(&format!("{day}, {kept}")));
     let business = until(|| all("business"), |all| all.contains(&format!(r#""day": 1, {native}"#)));
     assert_eq!(business.matches("_id").count(), 1, "{business}");
-
-    let status =
-        |name| platform.worker().send("GET", &format!("/connectors/{name}/status"), None).1;
-    until(|| status("new"), |status| status.contains("at in d.new is truncated"));
-    assert!(!status("old").contains("warnings"), "{}", status("old"));
 
     // A new task finds the converted values.
     let by_offset =
