@@ -7,8 +7,8 @@
 use crate::data::{SchemaAndValue, Value};
 use crate::record::{ConnectRecord, Header};
 
-/// The header of a delete for a key with former column names. The row has another delete or a newer
-/// record under its current key, possibly in another partition.
+/// The header of a delete that only removes a former name, type or schema of a key from the topic. A
+/// sink that identifies rows by their values skips it.
 pub const FORMER_KEY_HEADER: &str = "__ottla.former.key";
 
 /// The rows that a [`Removal`] applies to.

@@ -27,7 +27,8 @@ fn assigned(members: Vec<Member>) -> Vec<String> {
         AssignmentConfig { is_single_thread: true, num_standby_replicas: 1, ..Default::default() };
     let assignment = assign(&tasks(), &ClientState::of_members(members), &config);
     let describe = |(id, member): (String, MemberAssignment)| {
-        let (active, standby) = (member.partitions.len(), member.info.standby_tasks.len());
+        let active = member.partitions.len();
+        let standby = member.info.standby_tasks.len();
         (active + standby > 0).then(|| format!("{id}: {active} active, {standby} standby"))
     };
     assignment.members.into_iter().filter_map(describe).collect()
