@@ -20,6 +20,8 @@ const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RETENTION: &str = "retention.ms";
 pub(crate) const RETENTION_FROM_APPEND: &str = "ottla.retention.from.append";
+/// Kafka's default, which Ottla's brokers always count from the time of writing.
+pub(crate) const DEFAULT_RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const VALIDATION_MODE: &str = "ottla.schema.validation.mode";
@@ -132,9 +134,11 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     topic
                         .limits
                         .set_compacted(policy.is_some_and(|policy| policy.contains("compact")));
-                    let expires = policy.is_some_and(|policy| policy.contains("delete"))
-                        && value(entries, RETENTION_FROM_APPEND).is_none_or(|on| on != "true");
                     let retention_ms = effective_limit(entries, RETENTION);
+                    let counts_from_append = value(entries, RETENTION_FROM_APPEND)
+                        .is_some_and(|on| on == "true" || retention_ms == DEFAULT_RETENTION_MS);
+                    let expires = policy.is_some_and(|policy| policy.contains("delete"))
+                        && !counts_from_append;
                     topic
                         .limits
                         .set_retention_ms((expires && retention_ms >= 0).then_some(retention_ms));

@@ -18,6 +18,8 @@ use crate::settings::Settings;
 pub(crate) const TOPIC_PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for a missing output topic.
 const SINK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The topic setting that keeps the windows of old events, whose timestamps would expire at once.
+const RETENTION_FROM_APPEND: &str = "ottla.retention.from.append";
 
 /// Creates any missing internal topics and returns all tasks.
 pub(crate) async fn prepare(
@@ -106,7 +108,7 @@ pub(crate) async fn create(
     while !pending.is_empty() {
         let created = admin.create_topics(&pending, CreateTopicsOptions::default()).await;
         let mut retries = Vec::new();
-        for (topic, (name, outcome)) in
+        for (mut topic, (name, outcome)) in
             pending.into_iter().zip(created.map_err(|error| client_error(&error))?)
         {
             match outcome {
@@ -119,6 +121,16 @@ pub(crate) async fn create(
                     }
                 }
                 Err(error) if error.code.is_retriable() => retries.push(topic),
+                // Only Ottla's brokers know the setting.
+                Err(error)
+                    if matches!(
+                        error.code,
+                        ErrorCode::InvalidConfig | ErrorCode::PolicyViolation
+                    ) && topic.configs.contains_key(RETENTION_FROM_APPEND) =>
+                {
+                    topic.configs.remove(RETENTION_FROM_APPEND);
+                    retries.push(topic);
+                }
                 Err(error) => {
                     return Err(streams_error(format!("Could not create topic {name}."))
                         .caused_by(streams_error(error.to_string())));
@@ -191,6 +203,8 @@ fn new_topic(topic: &InternalTopic, is_repartition: bool, settings: &Settings) -
     let mut configs = topic.configs.clone();
     if is_repartition {
         configs.extend(settings.topic_configs.clone());
+    } else if configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
+        configs.entry(RETENTION_FROM_APPEND.to_owned()).or_insert_with(|| "true".to_owned());
     }
     NewTopic {
         name: topic.name.to_string(),

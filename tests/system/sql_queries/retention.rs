@@ -1,11 +1,11 @@
-//! The retention of a ksqlDB query's results.
+//! The retention of a ksqlDB query's results and state.
 
 use super::push::create;
 use super::server::{START_MS, SqlNode, record, until};
 use crate::harness::node::Setup;
 
 #[tokio::test]
-async fn results_for_old_events_are_kept_from_the_time_of_writing() {
+async fn results_and_windows_of_old_events_are_kept_from_the_time_of_writing() {
     let setup = Setup::new()
         .set("log.retention.check.interval.ms", 100)
         .set("log.initial.task.delay.ms", 0);
@@ -18,7 +18,9 @@ async fn results_for_old_events_are_kept_from_the_time_of_writing() {
     sql.execute(statements).await.expect("creation succeeds");
     // Without transactions, the result is not followed by a marker with a recent timestamp.
     let query = "SET 'processing.guarantee'='at_least_once';
-                 CREATE STREAM results WITH (RETENTION_MS=3600000) AS SELECT * FROM events;";
+                 SET 'commit.interval.ms'='100';
+                 CREATE TABLE results WITH (RETENTION_MS=86400000) AS SELECT k, COUNT(*) AS n
+                   FROM events WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY k;";
     let id = sql.start_query(query).await.expect("startup succeeds");
     sql.wait_until_idle(&id, &["EVENTS".to_owned()]).await.expect("an idle query");
 
@@ -28,5 +30,8 @@ async fn results_for_old_events_are_kept_from_the_time_of_writing() {
         let is_expired = || async { Ok(sql.consume("PLAIN").await?.is_empty().then_some(())) };
         until("the old record expires", is_expired).await.expect("an empty topic");
     }
-    assert_eq!(sql.consume("RESULTS").await.expect("the results").len(), 1);
+    let changelog = format!("_confluent-ksql-default_query_{id}-Aggregate-Materialize-changelog");
+    for topic in ["RESULTS", &changelog] {
+        assert_eq!(sql.consume(topic).await.expect("the records").len(), 1, "{topic}");
+    }
 }

@@ -17,7 +17,7 @@ use ottla_state_topic::REPLICAS;
 
 use super::Session;
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, FORBIDDEN_TOPIC};
-use crate::limits::RETENTION_FROM_APPEND;
+use crate::limits::{DEFAULT_RETENTION_MS, RETENTION_FROM_APPEND};
 use crate::server::Server;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -202,9 +202,7 @@ async fn needs_retention_from_append(
     input: &str,
     retention_ms: Option<&String>,
 ) -> bool {
-    // Ottla's brokers count Kafka's default retention in that way for every topic.
-    const DEFAULT_RETENTION_MS: &str = "604800000";
-    if retention_ms.is_some_and(|ms| ms == DEFAULT_RETENTION_MS || ms.starts_with('-')) {
+    if let Some(Ok(..0 | DEFAULT_RETENTION_MS)) = retention_ms.map(|text| text.parse()) {
         return false;
     }
     // Other brokers do not describe the setting, and would reject it.
