@@ -39,3 +39,16 @@ async fn value_that_cannot_be_computed_or_does_not_fit_is_an_error() {
     let rows = sql.rows("SELECT v FROM s;").await.expect("the query succeeds");
     assert_eq!(json!(rows), json!([[1], [12], [1], [3], [1], [2]]));
 }
+
+#[tokio::test]
+async fn stream_row_joins_the_table_row_that_precedes_it_in_a_request() {
+    let sql = SqlNode::start().await;
+    super::push::create(&sql, "STREAM", "S", 4).await;
+    super::push::create(&sql, "TABLE", "T", 4).await;
+    let pair = |n| format!("INSERT INTO t VALUES ('k{n}', 1); INSERT INTO s VALUES ('k{n}', 2);");
+    sql.execute(&(0..50).map(pair).collect::<String>()).await.expect("the rows are written");
+    let join = "CREATE STREAM j AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;";
+    let id = sql.start_query(join).await.expect("startup succeeds");
+    sql.wait_until_idle(&id, &["S".to_owned(), "T".to_owned()]).await.expect("an idle query");
+    assert_eq!(sql.consume("J").await.expect("the results").len(), 50);
+}

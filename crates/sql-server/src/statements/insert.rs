@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_client::ProducerRecord;
 use ottla_client::producer::Delivery;
@@ -18,6 +19,9 @@ use crate::server::{Metastore, Server};
 
 /// Maximum number of unacknowledged records.
 const IN_FLIGHT_MAX: usize = 500;
+
+/// The resolution of a record's timestamp.
+const TIMESTAMP_UNIT: Duration = Duration::from_millis(1);
 
 const DISABLED: &str = "The server has disabled INSERT INTO ... VALUES functionality. To enable it, restart your ksqlDB \
                         server with 'ksql.insert.into.values.enabled'=true";
@@ -100,6 +104,9 @@ pub(crate) fn authorize(
 }
 
 /// Executes a request's inserts. All records are built before the first is produced.
+///
+/// A join orders the records of different topics by their timestamps, so a statement with another
+/// target than the previous one gets a later time.
 pub(super) async fn run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
@@ -111,6 +118,7 @@ pub(super) async fn run(
         let mut settings = effective_settings(&metastore, &session);
         let mut records = Vec::new();
         let mut is_disabled = None;
+        let mut previous_target = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
             let Statement::InsertValues { target, columns, rows } = &parsed.statement else {
@@ -121,6 +129,9 @@ pub(super) async fn run(
             authorize(&owned_server, &session, &metastore, target)
                 .map_err(|error| error.in_statement(&parsed.text))?;
             let rejection = |message: &str| ApiError::for_statement(message, &parsed.text);
+            if previous_target.replace(target).is_some_and(|previous| previous != target) {
+                std::thread::sleep(TIMESTAMP_UNIT);
+            }
             let text: Arc<str> = parsed.text.as_str().into();
             for values in rows {
                 let record =
@@ -189,19 +200,22 @@ pub(crate) async fn write_rows(
     InsertOutcome { written, failure: failure.or(rejection) }
 }
 
-/// Produces records. After a failure, this function waits for the records in flight, so that the
-/// outcome shows which were written.
+/// Produces records, and finishes those of one topic before it starts on another. After a failure,
+/// this function waits for the records in flight, so that the outcome shows which were written.
 async fn produce(server: &Server, records: Vec<InsertedRecord>) -> InsertOutcome {
-    let mut records = records.into_iter();
+    let mut records = records.into_iter().peekable();
     let mut in_flight = InFlight::default();
+    let mut topic = None;
     let mut finished = 0;
     let mut written: Vec<Range<usize>> = Vec::new();
     let mut failure = None;
     loop {
         if failure.is_none()
             && in_flight.remaining_capacity() > 0
-            && let Some(record) = records.next()
+            && let Some(record) = records
+                .next_if(|next| in_flight.0.is_empty() || topic.as_ref() == Some(&next.topic))
         {
+            topic = Some(record.topic.clone());
             in_flight.add(server, Ok(record)).await;
             continue;
         }
