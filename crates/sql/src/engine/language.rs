@@ -77,7 +77,9 @@ impl Engine {
             Language::Ksqldb => self.plan_pull(query),
             Language::Postgresql if query.is_subscription() => {
                 let query = self.catalog.expand_views(query);
-                standard::plan_view(&query, &self.view_planner(), &[]).map(SelectPlan::Batch)
+                let plan = standard::plan_view(&query, &self.view_planner(), &[])?;
+                plan.check_grace_periods()?;
+                Ok(SelectPlan::Batch(plan))
             }
             Language::Postgresql => self
                 .plan_one_time(query, views)

@@ -31,6 +31,7 @@ pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
         limit: query.limit.map(|limit| usize::try_from(limit).unwrap_or(0)),
         window: None,
         join_grace_ms: None,
+        unmet_grace: None,
     }
 }
 

@@ -163,8 +163,12 @@ impl Engine {
             );
         }
         let plan = self.plan_resolved(&resolved, &create.columns)?;
-        self.check_grace_period(&resolved.query, &plan)?;
         let sink = self.view_sink(create, &plan, &id, resolved.inferred.clone())?;
+        // A view in a queries file has run before if its topic exists.
+        let has_run = self.is_headless && self.topics.contains_key(&sink.format.topic);
+        if !has_run && !self.is_replay() {
+            plan.check_grace_periods()?;
+        }
         if let Some(replaced) = self.catalog.sources.get(&create.name) {
             self.check_view_replacement(replaced, &sink, &plan)?;
         }
@@ -176,25 +180,6 @@ impl Engine {
         self.topics.entry(sink.format.topic.clone()).or_insert(size);
         self.catalog.sources.insert(create.name.clone(), Arc::new(sink));
         Ok(query)
-    }
-
-    /// Rejects a new view that would drop rows as late although a join's `GRACE PERIOD` allows them.
-    fn check_grace_period(&self, query: &Query, plan: &Plan) -> Result<()> {
-        let is_new = !self.is_replay() && self.context.choices.is_none();
-        let sources = self.query_sources(query);
-        let delay_ms = sources.iter().filter_map(|source| source.watermark_delay_ms).max();
-        if let Some((grace_ms, delay_ms)) = plan.join_grace_ms.zip(delay_ms)
-            && is_new
-            && query.emit == Some(Emit::Final)
-            && grace_ms > delay_ms
-        {
-            refuse!(
-                "The GRACE PERIOD is {grace_ms} ms, but the streams' WATERMARK clauses make rows \
-                 late after {delay_ms} ms. Declare the streams with the longer delay, or remove \
-                 the GRACE PERIOD."
-            );
-        }
-        Ok(())
     }
 
     /// Builds the query of a materialized view according to its stored plan.

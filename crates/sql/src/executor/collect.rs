@@ -243,6 +243,7 @@ mod tests {
             limit,
             window: None,
             join_grace_ms: None,
+            unmet_grace: None,
         }
     }
 

@@ -71,6 +71,7 @@ impl<'a> LoweredQuery<'a> {
             limit: None,
             window: None,
             join_grace_ms: None,
+            unmet_grace: None,
         };
         add_relation(&mut plan, input, columns, used)?;
         let column =

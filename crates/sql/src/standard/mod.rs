@@ -131,6 +131,7 @@ fn plan_bound(
         limit: limit.map(count),
         window: query.window.filter(|_| mode != QueryMode::OneTime),
         join_grace_ms: grace_periods.max(),
+        unmet_grace: views::unmet_grace(&graph, &relations),
     })
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 pub use crate::batch::SortKey;
 use crate::catalog::Source;
+use crate::error::Error;
 use crate::expression::TypedExpr;
 use crate::functions::aggregate::Fold;
 pub use crate::parser::syntax::Frame;
@@ -73,6 +74,8 @@ pub struct Plan {
     pub window: Option<WindowClause>,
     /// The longest `GRACE PERIOD` of a join, which replaces the watermark delay.
     pub join_grace_ms: Option<i64>,
+    /// The error for a join whose `GRACE PERIOD` allows rows that a watermark makes late.
+    pub unmet_grace: Option<Error>,
 }
 
 impl Plan {

@@ -2,10 +2,10 @@
 
 use super::expressions::volatile_function;
 use super::graph::{Graph, RelationId, Step};
-use super::plan::QueryForm;
+use super::plan::{Plan, QueryForm};
 use super::{error_at, unsupported};
 use crate::catalog::Source;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::parser::syntax::{Location, SourceKind, WindowKind};
 
 const VOLATILE_HINT: &str = "Its value would change without a change to any row. Use it in a \
@@ -46,6 +46,33 @@ pub(super) fn check(graph: &Graph<'_>, relations: &[RelationId], location: Locat
         return unsupported(location, "EMIT FINAL for a result whose rows can change", hint);
     }
     Ok(())
+}
+
+/// Returns the error for a join whose `GRACE PERIOD` exceeds the delay of one of its streams.
+pub(super) fn unmet_grace(graph: &Graph<'_>, relations: &[RelationId]) -> Option<Error> {
+    let check = |id: &RelationId| {
+        let Step::Join(join) = &graph.relations[*id].step else { return None };
+        let grace_ms = join.within?.grace?;
+        graph.reachable_from(*id).into_iter().find_map(|input| {
+            let Step::Scan(source, _) = &graph.relations[input].step else { return None };
+            let delay_ms = source.watermark_delay_ms.filter(|delay_ms| *delay_ms < grace_ms)?;
+            Some(Error::new(format!(
+                "The GRACE PERIOD is {grace_ms} ms, but the WATERMARK of {} makes its rows late \
+                 after {delay_ms} ms. Declare the stream with the longer delay, or remove the \
+                 GRACE PERIOD.",
+                source.name
+            )))
+        })
+    };
+    relations.iter().filter(|_| graph.form == QueryForm::Final).find_map(check)
+}
+
+impl Plan {
+    /// Rejects a new query that would drop rows which it says to wait for. Stored views have run
+    /// without this check.
+    pub(crate) fn check_grace_periods(&self) -> Result<()> {
+        self.unmet_grace.clone().map_or(Ok(()), Err)
+    }
 }
 
 fn check_watermark(source: &Source, location: Location) -> Result<()> {

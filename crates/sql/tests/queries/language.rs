@@ -191,22 +191,34 @@ fn key_lookup_reads_the_store_in_both_languages() {
 }
 
 #[test]
-fn view_rejects_a_grace_period_that_its_watermarks_would_cut_short() {
+fn grace_period_that_a_watermark_would_cut_short_is_rejected() {
     let mut engine = inputs();
-    run(
-        &mut engine,
-        "CREATE STREAM timed (k INT, t TIMESTAMP, WATERMARK FOR t AS t - INTERVAL '1' MINUTE)
-           WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
-    );
-    let view = |grace: &str, emit: &str| {
+    for (name, delay) in [("minute", "'1' MINUTE"), ("hour", "'1' HOUR")] {
+        let statement = format!(
+            "CREATE STREAM by_{name} (k INT, t TIMESTAMP, WATERMARK FOR t AS t - INTERVAL {delay})
+               WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');"
+        );
+        run(&mut engine, &statement);
+    }
+    let select = |grace: &str, emit: &str| {
         format!(
-            "CREATE MATERIALIZED VIEW r AS SELECT a.k, b.t FROM timed a
-               JOIN timed b WITHIN 1 HOUR GRACE PERIOD {grace} ON a.k = b.k {emit};"
+            "SELECT a.k, b.t FROM by_hour a
+               JOIN by_minute b WITHIN 1 HOUR GRACE PERIOD {grace} ON a.k = b.k {emit}"
         )
     };
-    let error = error_of(&engine, &view("61 SECONDS", "EMIT FINAL"));
-    assert!(error.to_string().contains("GRACE PERIOD is 61000 ms"), "{error}");
-    for statement in [view("60 SECONDS", "EMIT FINAL"), view("61 SECONDS", "")] {
+    let view = |select: String| format!("CREATE MATERIALIZED VIEW r AS {select};");
+    let too_long = select("61 SECONDS", "EMIT FINAL");
+    let subscription = plan_select(&engine, &format!("SUBSCRIBE ({too_long});"), Postgresql);
+    let too_long = view(too_long);
+    for error in [error_of(&engine, &too_long), subscription.map(drop).expect_err("an error")] {
+        assert!(error.to_string().contains("61000 ms, but the WATERMARK of BY_MINUTE"), "{error}");
+    }
+    for statement in [select("60 SECONDS", "EMIT FINAL"), select("61 SECONDS", "")].map(view) {
         engine.explain(&engine.parse(&statement).expect(&statement)[0]).expect(&statement);
     }
+
+    engine.set_headless(None);
+    error_of(&engine, &too_long);
+    engine.topics.insert("R".to_owned(), engine.topics["clicks"]);
+    run(&mut engine, &too_long);
 }
