@@ -53,7 +53,7 @@ impl Placeholders {
     }
 
     /// Returns the placeholder for a column with this schema, or `None` if values of its type are
-    /// always sent.
+    /// always sent. A struct needs a field that can hold one, because nulls and zeros are values.
     pub fn for_schema(&self, schema: &Schema) -> Option<Value> {
         let bytes = || self.placeholder.clone().into_bytes();
         Some(match schema.kind {
@@ -85,15 +85,20 @@ impl Placeholders {
                 })
             }
             SchemaType::Struct => {
-                let field = |schema: &Schema| match self.for_schema(schema) {
+                let mut is_marked = false;
+                let mut field = |schema: &Schema| match self.for_schema(schema) {
                     Some(Value::Map(_)) if schema.optional => Some(Value::Null),
-                    Some(placeholder) => Some(placeholder),
+                    Some(placeholder) => {
+                        is_marked = true;
+                        Some(placeholder)
+                    }
                     None if schema.optional => Some(Value::Null),
                     None => number(schema, 0),
                 };
                 let values =
                     schema.fields.iter().map(|item| field(&item.schema)).collect::<Option<_>>()?;
-                Value::Struct(Struct { schema: schema.clone().into(), values })
+                is_marked
+                    .then(|| Value::Struct(Struct { schema: schema.clone().into(), values }))?
             }
             _ => return None,
         })
@@ -140,6 +145,8 @@ fn number(schema: &Schema, byte: u8) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_connect_api::data::Field;
+
     use super::*;
 
     #[test]
@@ -175,6 +182,26 @@ mod tests {
         let text = Schema::new(SchemaType::String);
         assert!(placeholders.is_placeholder(&text, &Value::String("YWJj".to_owned())));
         assert!(!placeholders.is_placeholder(&text, &Value::String("abcd".to_owned())));
+    }
+
+    #[test]
+    fn struct_of_nulls_or_zeros_is_a_value() {
+        let placeholders = Placeholders::new("abc");
+        let number = Schema::new(SchemaType::Int32);
+        for (field, value, is_placeholder) in [
+            (number, Value::Int32(0), false),
+            (Schema::optional(SchemaType::Float64), Value::Null, false),
+            (Schema::optional(SchemaType::String), Value::Null, false),
+            (Schema::optional(SchemaType::String), Value::String("abc".to_owned()), true),
+        ] {
+            let schema = Schema::structure(vec![Field::new("a", field)]);
+            let value =
+                Value::Struct(Struct { schema: schema.clone().into(), values: vec![value] });
+            assert_eq!(placeholders.is_placeholder(&schema, &value), is_placeholder, "{value}");
+            let array = Schema::array(schema.into());
+            let items = Value::Array(vec![value]);
+            assert_eq!(placeholders.is_placeholder(&array, &items), is_placeholder, "{items}");
+        }
     }
 
     #[test]
