@@ -3,7 +3,7 @@
 use md5::{Digest as _, Md5};
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::instants::epoch_ms;
-use ottla_connect_api::data::{SchemaAndValue, Value};
+use ottla_connect_api::data::{SchemaAndValue, Value, long_decimal};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::zone::Zone;
@@ -291,6 +291,9 @@ fn field_directory(value: &Value, path: &str) -> Result<String, ConnectError> {
             | Value::Boolean(_)
             | Value::String(_)),
         ) => Ok(format!("{path}={found}")),
+        Some(found) if let Some((unscaled, scale)) = long_decimal::variable(found) => {
+            Ok(format!("{path}={}", long_decimal::text(unscaled, scale)))
+        }
         _ => Err(ConnectError::data(format!(
             "the value has no field {path} with an integer, a string or a boolean"
         ))),
@@ -332,4 +335,23 @@ fn normalize_slashes(path: &str) -> String {
 /// Returns whether `text` is a valid object key that cannot resolve to a different directory.
 fn is_key(text: &str) -> bool {
     !text.contains(char::is_control) && !text.split('/').any(|part| matches!(part, "" | "." | ".."))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::{Field, Schema, SchemaType, Struct};
+
+    use super::*;
+
+    #[test]
+    fn decimal_without_a_fixed_scale_names_its_directory() {
+        let fields = [("scale", SchemaType::Int32), ("value", SchemaType::Bytes)];
+        let fields = fields.map(|(name, kind)| Field::new(name, Schema::new(kind)));
+        let schema =
+            Schema::structure(fields.into()).named("io.debezium.data.VariableScaleDecimal");
+        let values = vec![Value::Int32(1), Value::Bytes(vec![19].into())];
+        let price = Value::Struct(Struct { schema: schema.into(), values });
+        let row = Value::Map(vec![(Value::String("p".to_owned()), price)]);
+        assert_eq!(field_directory(&row, "p").expect("a directory"), "p=1.9");
+    }
 }
