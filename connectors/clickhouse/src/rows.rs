@@ -139,9 +139,10 @@ impl RowEncoder {
         let has_members =
             matches!(kind, ColumnType::Tuple(_) | ColumnType::Map(..) | ColumnType::Any);
         let scalar = match value {
-            _ if let Some(time) = schema.and_then(|schema| TimeOfDay::new(schema, value))
-                && let Some((json, is_exact)) = time.to_json(kind).map_err(error)? =>
+            _ if *kind == ColumnType::Text
+                && let Some(time) = schema.and_then(|schema| TimeOfDay::new(schema, value)) =>
             {
+                let (json, is_exact) = time.to_text().map_err(error)?;
                 if !is_exact {
                     note(&mut self.truncated_fields, column);
                 }
@@ -423,8 +424,7 @@ mod tests {
             ("String", micros, "45296123456", r#""12:34:56.123456""#, true),
             ("String", micros, "-3020399000001", r#""-838:59:59.000001""#, true),
             ("String", connect, "45296123", r#""12:34:56.123000""#, true),
-            ("Int32", micros, "45296123456", "45296123", false),
-            ("Nullable(UInt32)", micros, "5000", "5", true),
+            ("Nullable(UInt32)", micros, "5000", "5000", true),
             ("Int32", connect, "45296123", "45296123", true),
             ("Int64", micros, "45296123456", "45296123456", true),
         ] {
@@ -433,7 +433,7 @@ mod tests {
             assert_eq!(row, Ok(format!(r#"{{"c":{expected}}}"#)));
             assert_eq!(encoder.truncated_fields.is_empty(), is_exact, "{kind}: {time}");
         }
-        assert!(written(&mut RowEncoder::default(), "Int16", micros, "45296123456").is_err());
+        assert!(written(&mut RowEncoder::default(), "Int32", micros, "45296123456").is_err());
     }
 
     #[test]

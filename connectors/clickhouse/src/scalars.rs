@@ -137,24 +137,12 @@ impl TimeOfDay {
         }
     }
 
-    /// Converts the time for a string column, or to milliseconds for an integer column that has at
-    /// most 32 bits, and returns whether the result is exact. Other columns get the original number.
-    pub fn to_json(self, kind: &ColumnType) -> Result<Option<(Json, bool)>, Mismatch> {
+    /// Returns the time as a string column gets it, and whether that is exact.
+    pub fn to_text(self) -> Result<(Json, bool), Mismatch> {
         let TimeOfDay(ns) = self;
-        let narrow = |number: i128| i64::try_from(number).map_err(|_| Mismatch::Range);
-        Ok(match kind {
-            ColumnType::Text => {
-                let sign = if ns < 0 { "-" } else { "" };
-                let clock = clock_text(narrow(ns.abs() / 1000)?);
-                Some((format!("{sign}{clock}").into(), ns % 1000 == 0))
-            }
-            ColumnType::Integer(range) if *range.end() <= i128::from(u32::MAX) => {
-                let ms = ns / MS_NS;
-                in_range(range.contains(&ms))?;
-                Some((Json::Integer(narrow(ms)?), ns % MS_NS == 0))
-            }
-            _ => None,
-        })
+        let sign = if ns < 0 { "-" } else { "" };
+        let clock = clock_text(i64::try_from(ns.abs() / 1000).map_err(|_| Mismatch::Range)?);
+        Ok((format!("{sign}{clock}").into(), ns % 1000 == 0))
     }
 }
 
