@@ -7,9 +7,23 @@
 use crate::data::{SchemaAndValue, Value};
 use crate::record::{ConnectRecord, Header};
 
-/// The header of a delete that only removes a former name, type or schema of a key from the topic. A
-/// sink that identifies rows by their values skips it.
+/// The header of a delete that removes a key's former name, type, schema or columns from the topic.
 pub const FORMER_KEY_HEADER: &str = "__ottla.former.key";
+/// The header's value if a key column has a new name. The delete can overtake or follow the row's
+/// current records, which may be in another partition.
+pub const RENAMED: &str = "renamed";
+/// The header's value if the key has other columns. The row gets no other delete if it is gone.
+pub const REDEFINED: &str = "redefined";
+
+/// Returns the value of a record's [`FORMER_KEY_HEADER`], if it has that header.
+pub fn former_key_reason(record: &ConnectRecord) -> Option<&str> {
+    let header = record.headers.iter().find(|header| header.key == FORMER_KEY_HEADER)?;
+    let reason = match &header.value.value {
+        Value::Bytes(bytes) => str::from_utf8(bytes).ok(),
+        value => value.as_str(),
+    };
+    Some(reason.unwrap_or_default())
+}
 
 /// The rows that a [`Removal`] applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,6 +4,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use ottla_client::ProducerRecord;
+
 use crate::clients::stores::{
     DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, until,
 };
@@ -98,13 +100,27 @@ impl ClickHouse {
 }
 
 #[test]
+fn the_rewritten_delete_of_a_former_key_is_skipped() {
+    let Some(clickhouse) = ClickHouse::start() else { return };
+    let platform = Platform::start(&["rows"]);
+    clickhouse.create("rows", "id UInt32, __deleted String");
+    let row = |id: u32, is_deleted: bool| {
+        ProducerRecord::new("rows", format!(r#"{{"id":{id},"__deleted":"{is_deleted}"}}"#))
+    };
+    let former = row(1, true).with_header("__ottla.former.key", "retyped");
+    platform.send([row(1, false), former, row(2, true)]);
+    platform.configure("rows", &clickhouse.sink("rows"));
+    clickhouse.expect("SELECT * FROM rows ORDER BY id", "1 false 2 true");
+}
+
+#[test]
 fn basic_configuration_schemas_and_texts_work_as_pasted() {
     let Some(clickhouse) = ClickHouse::start() else { return };
     let platform = Platform::start(&["plain", "typed.rows", "lines"]);
     clickhouse.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
     clickhouse.create(
         "typed",
-        "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String, clock String, ms Int32",
+        "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String, clock String, us Int64",
     );
     clickhouse.create("lines", "id UInt32, name String");
     let rows =
@@ -115,10 +131,10 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     let typed = format!(
         r#"{{"schema":{{"type":"struct","fields":[{{"field":"id","type":"int32"}},{{"field":"bytes","type":"bytes"}},
         {{"field":"day","type":"int32","name":"{logical}.Date"}},{{"field":"at","type":"int64","name":"{logical}.Timestamp"}},
-        {{"field":"clock",{micros}}},{{"field":"ms",{micros}}},
+        {{"field":"clock",{micros}}},{{"field":"us",{micros}}},
         {{"field":"price","type":"bytes","name":"{logical}.Decimal","parameters":{{"scale":"2"}}}}]}},
         "payload":{{"id":1,"bytes":"AP8i","day":18000,"at":1600000000999,"price":"/ww=",
-        "clock":45296123456,"ms":45296123456}}}}"#
+        "clock":45296123456,"us":45296123456}}}}"#
     );
     platform.write("typed.rows", [("key", typed.as_str())]);
     platform.write("lines", [("key", "1,\"a,b\"\n"), ("key", "2,c")]);
@@ -138,8 +154,8 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     platform.configure("distrustful", &format!("{plain}\n{distrust}"));
     clickhouse.expect("SELECT * FROM plain ORDER BY id", r"1 ä😀 ['a'] 2 \N []");
     clickhouse.expect(
-        "SELECT id, day, at, price, hex(bytes), clock, ms FROM typed",
-        "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22 12:34:56.123456 45296123",
+        "SELECT id, day, at, price, hex(bytes), clock, us FROM typed",
+        "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22 12:34:56.123456 45296123456",
     );
     clickhouse.expect("SELECT * FROM lines ORDER BY id", "1 a,b 2 c");
     let worker = platform.worker();

@@ -51,6 +51,35 @@ impl Redis {
 }
 
 #[test]
+fn a_former_key_is_deleted_unless_the_transforms_can_make_it_the_current_key() {
+    let Some(redis) = Redis::start("") else { return };
+    let platform = Platform::start(&["rows"]);
+    platform.write("rows", [(r#"{"id":1}"#, "old"), (r#"{"k":1}"#, "new")]);
+    // With several partitions, the delete can follow all of the row's current records.
+    let former = ProducerRecord::new("rows", "").with_key(r#"{"id":1}"#);
+    let former = former.with_header("__ottla.former.key", "renamed");
+    platform.send([ProducerRecord { value: None, ..former }]);
+    platform.write("rows", [(r#"{"k":2}"#, "last")]);
+    let rename = "transforms.r.type=org.apache.kafka.connect.transforms.ReplaceField$Key
+        transforms.r.renames=k:id";
+    let extract = "transforms.e.type=org.apache.kafka.connect.transforms.ExtractField$Key
+        transforms.e.field=id";
+    for (name, transforms, keys) in [
+        ("plain", String::new(), ["{k=1}", "{k=2}"]),
+        ("renamed", format!("transforms=r\n{rename}"), ["{id=1}", "{id=2}"]),
+        ("extracted", format!("transforms=r,e\n{rename}\n{extract}"), ["1", "2"]),
+    ] {
+        let settings = format!(
+            "{STRING_CONVERTERS}\nkey.converter=JsonConverter\nkey.converter.schemas.enable=false
+            redis.type=STRING\nredis.keyspace={name}\n{transforms}"
+        );
+        platform.configure(name, &format!("{}\n{settings}", redis.sink("rows")));
+        redis.expect(&format!("MGET {name}:{} {name}:{}", keys[0], keys[1]), "new last");
+    }
+    assert_eq!(redis.query("DBSIZE"), "6");
+}
+
+#[test]
 fn quick_start_and_each_kind_of_key_work_as_pasted() {
     let Some(redis) = Redis::start("") else { return };
     let platform = Platform::start(&["pageviews", "scores"]);

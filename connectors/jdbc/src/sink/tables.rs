@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::former_key_reason;
 
 use super::changes::{Change, Operation};
 use super::config::SinkConfig;
@@ -60,6 +61,7 @@ impl TableCache {
         };
         let CachedColumns { topic, schemas: [key, value], columns } = self.known.get(table)?;
         (*topic == record.topic
+            && former_key_reason(record).is_none()
             && same(key, &record.key.schema)
             && same(value, &record.value.schema)
             && outgrown(columns, change).next().is_none())
@@ -67,7 +69,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist.
+    /// a delete from a table that does not exist, or of a former key whose columns it lacks.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -95,6 +97,10 @@ impl TableCache {
             omit_undeclared(table, &existing, &mut columns);
         }
         if change.operation == Operation::Delete && lacks_key(&existing, &columns) {
+            if former_key_reason(record).is_some() {
+                self.existing.insert(table.clone(), existing);
+                return Ok(None);
+            }
             // The column may have been renamed since the table was cached.
             existing = editor.look_up().await?;
             if lacks_key(&existing, &columns) {

@@ -139,6 +139,14 @@ pub fn find(name: &str) -> Found {
 }
 
 impl TransformPlugin {
+    /// Returns true if the transform can make keys equal whose fields have different names.
+    pub fn can_merge_key_names(&self) -> bool {
+        matches!(
+            (self.class, self.side),
+            ("ExtractField" | "HeaderFrom" | "ReplaceField", Some(Side::Key)) | ("ValueToKey", _)
+        )
+    }
+
     /// Returns the fully qualified class name.
     pub fn class(&self) -> String {
         let side = match self.side {

@@ -7,6 +7,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter, TopicHeader};
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::{ConnectRecord, Header};
+use ottla_connect_api::removal::{RENAMED, former_key_reason};
 use ottla_connect_api::transform::{self, Found, Predicate, PredicatePlugin, Transform};
 
 use super::Context;
@@ -57,6 +58,7 @@ impl NamedConverter {
 struct Step {
     class: String,
     transform: Box<dyn Transform>,
+    can_merge_key_names: bool,
     /// The predicate, and the result for which the transform applies.
     condition: Option<(Predicate, bool)>,
 }
@@ -112,6 +114,10 @@ impl Stages {
                 .is_some_and(|(predicate, result)| predicate.test(&record) != *result)
             {
                 continue;
+            }
+            // The former key could become the key of a row that remains.
+            if step.can_merge_key_names && former_key_reason(&record) == Some(RENAMED) {
+                return Ok(None);
             }
             let attempt = || step.transform.apply(record.clone());
             let result =
@@ -232,7 +238,12 @@ fn step(config: &Properties, alias: &str) -> Result<Step, ConnectError> {
             Some((predicate(config, name)?, !negate))
         }
     };
-    Ok(Step { class: plugin.class(), transform: plugin.create(&own)?, condition })
+    Ok(Step {
+        class: plugin.class(),
+        transform: plugin.create(&own)?,
+        can_merge_key_names: plugin.can_merge_key_names(),
+        condition,
+    })
 }
 
 fn predicate(config: &Properties, alias: &str) -> Result<Predicate, ConnectError> {

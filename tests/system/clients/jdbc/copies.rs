@@ -110,6 +110,12 @@ impl TestDatabase<'_> {
         let former = |field| delete(field, "A").with_header("__ottla.former.key", "renamed");
         platform.send([former("k"), delete("k", "B"), former("id"), delete("k", "d")]);
         self.expect(platform, "renamed", rows, "A1");
+        // The delete of a redefined key applies only if the table has its column.
+        (self.sql)("INSERT INTO renamed VALUES ('e', 6)");
+        let redefined =
+            |field, key| delete(field, key).with_header("__ottla.former.key", "redefined");
+        platform.send([redefined("k", "A"), redefined("id", "e")]);
+        self.expect(platform, "renamed", rows, "A1");
     }
 
     /// The first record of `b` collides, and the second lacks its large value.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
-use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::record::{ConnectRecord, Header};
+use ottla_connect_api::removal::FORMER_KEY_HEADER;
 
 use crate::sink::changed_keys::is_old_key;
 use crate::sink::changes::Operation;
@@ -89,7 +90,8 @@ impl EventReader {
             record.key.clone()
         };
         let topic = record.topic.clone();
-        let headers = record.headers.iter().filter(|header| is_old_key(header)).cloned().collect();
+        let is_needed = |header: &&Header| is_old_key(header) || header.key == FORMER_KEY_HEADER;
+        let headers = record.headers.iter().filter(is_needed).cloned().collect();
         Ok(Some((operation, ConnectRecord { topic, key, value, headers, ..*record })))
     }
 

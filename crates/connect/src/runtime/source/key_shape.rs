@@ -1,6 +1,7 @@
 //! Tells how a key of a topic differs from the table's current key. Performs no I/O.
 
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
+use ottla_connect_api::removal::{REDEFINED, RENAMED};
 
 use super::delete_events::members;
 
@@ -24,8 +25,8 @@ impl Encoding {
         match self {
             Encoding::Current => "schema",
             Encoding::Retyped => "retyped",
-            Encoding::Renamed => "renamed",
-            Encoding::Redefined => "redefined",
+            Encoding::Renamed => RENAMED,
+            Encoding::Redefined => REDEFINED,
         }
     }
 }

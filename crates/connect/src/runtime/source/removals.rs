@@ -678,9 +678,17 @@ impl Plan {
     /// Compares the key of a stored record with the current key, if that is known.
     fn encoding(&self, key: &KeyShape, stored: &ConnectRecord) -> Option<Encoding> {
         let row = member(&stored.value.value, "after").unwrap_or(&stored.value.value);
-        let is_rename =
-            |old: &str, new: &str| self.is_former_column(old) && member(row, new).is_none();
-        Some(key.encoding(self.shape.as_ref()?, is_rename))
+        let current = self.shape.as_ref()?;
+        let is_rename = |old: &str, new: &str| {
+            // Another column may have taken the former name. A renamed column keeps its position,
+            // whereas an added column follows those that the stored row has.
+            let mut later = self.template().into_iter().flat_map(|known| known.columns_after(new));
+            member(row, new).is_none()
+                && current.names().all(|name| name != old)
+                && (self.is_former_column(old)
+                    || later.any(|name| name == old || member(row, name).is_some()))
+        };
+        Some(key.encoding(current, is_rename))
     }
 
     /// Returns true if the table is known to have no column with this name.
