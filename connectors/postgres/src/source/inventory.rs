@@ -55,10 +55,12 @@ enum State {
     Unpublished,
     /// Only the stream has described the table so far.
     Announced,
+    /// The stream has delivered keys with other column names, which a later reading may not show.
+    Rekeyed,
 }
 
 /// The states, in the order of their stored codes.
-const STATES: [State; 3] = [State::Published, State::Unpublished, State::Announced];
+const STATES: [State; 4] = [State::Published, State::Unpublished, State::Announced, State::Rekeyed];
 
 /// A change to a table as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,6 +171,18 @@ impl Inventory {
         true
     }
 
+    /// Notes the captured key columns of a table's streamed changes. Returns true if one of them has
+    /// an unknown name.
+    pub fn note_key(&mut self, name: &TableName, key: &[&str]) -> bool {
+        let Some(entry) = self.tables.get_mut(name) else { return false };
+        let is_rekeyed = matches!(entry.state, State::Published | State::Announced)
+            && key.iter().any(|column| !entry.names.contains(&name_hash(column)));
+        if is_rekeyed {
+            entry.state = State::Rekeyed;
+        }
+        is_rekeyed
+    }
+
     /// Returns the ID of the table with this name.
     pub fn id(&self, name: &TableName) -> Option<u32> {
         self.tables.get(name).map(|entry| entry.id)
@@ -190,7 +204,9 @@ impl Inventory {
             let table = reading.relations.get(entry.id).expect("the entry describes this reading");
             let mut difference = Difference { table: name.clone(), ..Difference::default() };
             difference.change = match self.tables.get(name) {
-                Some(old) if old.id != entry.id => Some(Change::Replaced),
+                Some(old) if old.id != entry.id || old.state == State::Rekeyed => {
+                    Some(Change::Replaced)
+                }
                 Some(old) if old.state == State::Unpublished => Some(Change::Added),
                 Some(old) if old.state == State::Published => {
                     reading.compare(old, entry, table, &mut difference)

@@ -89,7 +89,9 @@ impl Reader {
         let names: Vec<&str> = streamed.names.iter().map(String::as_str).collect();
         self.track_announced(&streamed.full_name, id, &names);
         streamed.facts.aliases = self.tracking.lineage.aliases(id, &names);
-        streamed.table = Some(self.events_of(&streamed.facts, Stage::Streaming)?);
+        let table = self.events_of(&streamed.facts, Stage::Streaming)?;
+        self.track_key(&streamed.full_name, &table, &streamed.facts);
+        streamed.table = Some(table);
         Ok(streamed)
     }
 

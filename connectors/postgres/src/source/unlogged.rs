@@ -168,6 +168,17 @@ impl Reader {
         self.save_tracking(is_new);
     }
 
+    /// Notes the key of an announced table. A key column can be renamed and renamed back between two
+    /// observations.
+    pub(super) fn track_key(&mut self, name: &TableName, table: &Table, facts: &TableFacts) {
+        let filter = &self.config.cdc.filter;
+        let mut key = table.events.key_columns();
+        key.retain(|column| filter.has_column(&name.0, &name.1, column, &facts.aliases));
+        let is_rekeyed =
+            self.tracking.inventory.as_mut().is_some_and(|all| all.note_key(name, &key));
+        self.save_tracking(is_rekeyed);
+    }
+
     /// Notes a table that the stream has announced under a name that the filters exclude.
     pub(super) fn track_excluded(&mut self, name: &TableName, id: u32) {
         self.tracking.lineage.record_excluded(id, name, &self.config);
