@@ -35,6 +35,9 @@ pub enum Scope {
     Mark,
     /// The rows that have had no record since this task's last [`Mark`](Scope::Mark) for the table.
     Unrefreshed,
+    /// No rows. The request's offset is committed before any later record is written. A source
+    /// needs this before it emits rows that a restart from an earlier offset would not know about.
+    Nothing,
 }
 
 /// A request to delete a table's rows. It takes effect after all earlier records, and its source
@@ -67,13 +70,15 @@ pub struct OtherTable {
 
 /// The kinds of request. A record carries the index of its kind in place of an offset, which an
 /// ordinary source record lacks and which no data can set. Its headers list the other tables.
-const KINDS: [(Scope, bool); 6] = [
+const KINDS: [(Scope, bool); 8] = [
     (Scope::All, false),
     (Scope::All, true),
     (Scope::Mark, false),
     (Scope::Mark, true),
     (Scope::Unrefreshed, false),
     (Scope::Unrefreshed, true),
+    (Scope::Nothing, false),
+    (Scope::Nothing, true),
 ];
 
 impl Removal {

@@ -65,7 +65,13 @@ impl Platform {
     }
 
     pub fn start_worker(&mut self) {
-        self.worker = Some(Worker::start(&self.node, self.directory.path(), &WORKER, &[]));
+        self.start_worker_with(&[]);
+    }
+
+    /// Starts the worker with further settings.
+    pub fn start_worker_with(&mut self, settings: &[&str]) {
+        let settings = [&WORKER, settings].concat();
+        self.worker = Some(Worker::start(&self.node, self.directory.path(), &settings, &[]));
         self.connectors.take().iter().for_each(|(name, lines)| self.configure(name, lines));
     }
 

@@ -24,7 +24,7 @@ pub struct Snapshots<C, E> {
     /// The current chunk of the first table and the point that closes its window. The inner option
     /// is `None` once the window has closed.
     window: Option<(Chunk<C, E>, Option<WindowEnd>)>,
-    /// Whether the start of the first table's replacement has been marked.
+    /// Whether the start of the first table's automatic snapshot has been marked.
     is_marked: bool,
     /// The removals that the source has not taken yet, with their tables.
     removals: VecDeque<(String, Scope)>,
@@ -119,10 +119,13 @@ impl<C: Cell, E> Snapshots<C, E> {
     /// Buffers the chunk requested by [`next_request`](Self::next_request). The stream must not have advanced
     /// since the chunk was read.
     pub fn buffer(&mut self, chunk: Chunk<C, E>, window_end: WindowEnd) {
-        if let Some(first) = self.progress.tables.front().filter(|first| first.replaces())
+        if let Some(first) = self.progress.tables.front().filter(|first| first.refresh.is_some())
             && !self.is_marked
         {
-            self.removals.push_back((first.table.clone(), Scope::Mark));
+            // The change that caused the snapshot may be undone before a restart. Only an offset
+            // from after the change then shows that these rows need deletes.
+            self.removals.push_back((first.table.clone(), Scope::Nothing));
+            self.removals.extend(first.replaces().then(|| (first.table.clone(), Scope::Mark)));
             self.is_marked = true;
         }
         self.window = Some((chunk, Some(window_end)));

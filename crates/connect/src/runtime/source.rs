@@ -320,8 +320,7 @@ impl SourceRunner {
                 self.end_transaction(end, task).await?;
             }
             if let Some(removal) = Removal::from_record(&record.record) {
-                Box::pin(self.remove(removal, task)).await?;
-                self.track_offset(None, record.partition, record.offset);
+                Box::pin(self.carry_out(removal, record.partition, record.offset, task)).await?;
                 continue;
             }
             let original = self.policy.copy_for_log(&record).map(|record| {

@@ -153,6 +153,11 @@ impl SubmittedRecords {
         }
         settled
     }
+
+    /// Returns true if the offsets of all submitted records are committed.
+    pub fn is_committed(&self) -> bool {
+        self.in_flight.is_empty() && self.offsets.is_empty()
+    }
 }
 
 /// Tells a source which offsets are committed.

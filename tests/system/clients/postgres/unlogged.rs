@@ -195,6 +195,35 @@ fn topics_follow_truncations_migrations_and_partitions() {
 }
 
 #[test]
+fn a_partition_that_comes_and_goes_between_two_commits_leaves_no_rows() {
+    let Some(database) = Database::start() else { return };
+    let mut pipeline = Pipeline::start(
+        database,
+        &["srv.public.p"],
+        "CREATE TABLE p (id int PRIMARY KEY) PARTITION BY RANGE (id);
+        CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10); INSERT INTO p VALUES (1);
+        CREATE TABLE p2 (id int PRIMARY KEY); INSERT INTO p2 VALUES (11), (12);
+        CREATE PUBLICATION dbz_publication FOR TABLE p WITH (publish_via_partition_root)",
+    );
+    pipeline.configure("source", "table.include.list=public.p");
+    pipeline.expect_copy("p");
+    pipeline.sql("INSERT INTO p VALUES (2)");
+    pipeline.expect_copy("p");
+    let is_streaming = |offsets: &str| offsets.contains("lsn") && !offsets.contains("snapshot");
+    until(|| pipeline.get("source", "offsets"), is_streaming);
+    pipeline.platform.kill_worker();
+
+    pipeline.platform.start_worker_with(&["offset.flush.interval.ms=600000"]);
+    pipeline.sql("ALTER TABLE p ATTACH PARTITION p2 FOR VALUES FROM (10) TO (20)");
+    pipeline.expect_copy("p");
+    pipeline.platform.kill_worker();
+    // The new row keeps the topic's records from before the attachment from matching.
+    pipeline.sql("ALTER TABLE p DETACH PARTITION p2; INSERT INTO p VALUES (3)");
+    pipeline.platform.start_worker();
+    pipeline.expect_copy("p");
+}
+
+#[test]
 fn topics_follow_renamed_labels_and_rewritten_keys() {
     let Some(database) = Database::start() else { return };
     let pipeline = Pipeline::start(

@@ -140,11 +140,38 @@ const MOVED: &str = "some rows have moved to another partition with a new type o
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
 
 impl SourceRunner {
-    /// Deletes the rows, and reports those that cannot be deleted.
+    /// Carries out a request that has this source partition and offset.
     ///
     /// # Errors
     /// Fails for the same reasons as sending an ordinary record.
-    pub(super) async fn remove(
+    pub(super) async fn carry_out(
+        &mut self,
+        request: Removal,
+        partition: Json,
+        offset: Json,
+        task: &mut dyn SourceTask,
+    ) -> Result<(), ConnectError> {
+        if request.scope != Scope::Nothing {
+            self.remove(request, task).await?;
+            self.track_offset(None, partition, offset);
+            return Ok(());
+        }
+        self.track_offset(None, partition, offset);
+        // In a transaction, later records cannot be committed without the offset.
+        if let Commits::Acknowledged(submitted) = &mut self.commits {
+            StallWatch::new("the records before a snapshot").wait(self.producer.flush()).await;
+            let limit = self.context.config.offset_flush_timeout;
+            submitted.commit(&self.offsets, limit, task).await?;
+            while !submitted.is_committed() {
+                sleep(RETRY_BACKOFF).await;
+                submitted.commit(&self.offsets, limit, task).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the rows, and reports those that cannot be deleted.
+    async fn remove(
         &mut self,
         request: Removal,
         task: &mut dyn SourceTask,
@@ -324,7 +351,7 @@ impl SourceRunner {
                 self.delete_rows(plan, &mut reader, &mark, &end, task).await?;
             }
             // The topic is newer than the mark, and so are all of its rows.
-            (Scope::Unrefreshed, None) => {}
+            (Scope::Unrefreshed, None) | (Scope::Nothing, _) => {}
         }
         reader.close().await;
         Ok(())
@@ -643,6 +670,7 @@ impl Plan {
         };
         let is_in_scope = match self.request.scope {
             Scope::All => true,
+            Scope::Nothing => false,
             Scope::Mark => encoding == Some(Encoding::Redefined),
             Scope::Unrefreshed => encoding.is_some_and(|known| known != Encoding::Redefined),
         };
