@@ -5,7 +5,8 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter as _, JsonConverter};
 use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
-use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::record::{ConnectRecord, Header};
+use ottla_connect_api::removal::{FORMER_KEY_HEADER, RENAMED};
 use ottla_connect_api::{Connector, unread};
 
 use crate::bson::{Bson, Document, Style};
@@ -175,6 +176,26 @@ fn unavailable_fields_are_preserved_and_arrays_are_truncated() {
     let handler = "change.data.capture.handler=~sink.cdc.mongodb.ChangeStreamHandler";
     let event = "text {operationType: 'update', documentKey: {_id: 1}, fullDocument: null, updateDescription: {updatedFields: {}, truncatedArrays: [{field: 'a', newSize: 1}]}}";
     assert!(sink(handler, "null", event).contains(r#"{"$push": {"a": {"$each": [], "$slice""#));
+}
+
+#[test]
+fn the_delete_of_a_renamed_key_is_skipped_if_the_sink_renames_key_fields() {
+    let header =
+        Header { key: FORMER_KEY_HEADER.to_owned(), value: SchemaAndValue::string(RENAMED) };
+    let tombstone = ConnectRecord {
+        key: SchemaAndValue::string("{id: 1}"),
+        headers: vec![header],
+        ..ConnectRecord::new("t", SchemaAndValue::NULL)
+    };
+    for (side, expected) in [("key", 0), ("value", 1)] {
+        let settings = format!(
+            r#"delete.on.null.values=true ; document.id.strategy=~sink.processor.id.strategy.FullKeyStrategy ; post.processor.chain=~sink.processor.field.renaming.RenameByMapping ; field.renamer.mapping=[{{"oldName":"{side}.k","newName":"id"}}]"#
+        );
+        let config = SinkConfig::new(&properties(&settings)).expect(&settings);
+        let forms = &mut FieldForms::default();
+        let (_, found) = writes(config.for_topic("t"), &tombstone, None, 0, forms).expect(side);
+        assert_eq!(found.len(), expected, "{side}");
+    }
 }
 
 #[test]

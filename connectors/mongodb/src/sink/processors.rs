@@ -225,6 +225,12 @@ impl Chain {
         })
     }
 
+    /// Returns true if the chain can make keys equal whose fields have different names.
+    pub fn renames_key_fields(&self) -> bool {
+        self.processors.contains(&Processor::Rename)
+            && self.renamed.iter().any(|(path, _)| path.starts_with("key."))
+    }
+
     fn new_name(&self, path: &str) -> Option<&String> {
         self.renamed.iter().find(|(old, _)| old == path).map(|found| &found.1)
     }

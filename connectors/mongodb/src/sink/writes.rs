@@ -2,6 +2,7 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::removal::{RENAMED, former_key_reason};
 
 use super::config::{Name, TopicConfig};
 use super::documents::{document, unavailable_fields};
@@ -93,6 +94,10 @@ pub fn writes(
         Documents { key: document(&record.key, config.fills_defaults), value, offset_id };
     let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &documents);
     let namespace = (name(&config.database)?, name(&config.collection)?);
+    // The former key could become the key of a row that remains.
+    if config.chain.renames_key_fields() && former_key_reason(record) == Some(RENAMED) {
+        return Ok((namespace, Vec::new()));
+    }
     if config.has_events {
         return Ok((namespace, events::writes(documents.value.unwrap_or_default())?));
     }
