@@ -9,6 +9,16 @@ use crate::json::Json;
 
 /// The lowest UTF-8 lead byte of characters that are escaped as surrogate pairs, as in Java.
 const FOUR_BYTES: u8 = 0xf0;
+/// Whether each byte is written without an escape. A lookup is faster than four comparisons.
+const IS_PLAIN: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = b' ';
+    while byte < FOUR_BYTES {
+        table[byte as usize] = byte != b'"' && byte != b'\\';
+        byte += 1;
+    }
+    table
+};
 
 impl JsonConverter {
     pub(super) fn write(
@@ -23,7 +33,9 @@ impl JsonConverter {
             {
                 out.push('{');
                 for (index, (field, value)) in record.fields().enumerate() {
-                    out.push_str(if index > 0 { "," } else { "" });
+                    if index > 0 {
+                        out.push(',');
+                    }
                     write_text(out, &field.name);
                     out.push(':');
                     self.write(out, Some(&field.schema), value)?;
@@ -35,21 +47,30 @@ impl JsonConverter {
             {
                 write_text(out, text);
             }
-            (Some((SchemaType::Int32, _)), Value::Int32(number)) => display(out, number),
-            (Some((SchemaType::Int64, _)), Value::Int64(number)) => display(out, number),
-            _ => display(out, self.to_json(schema, value)?),
+            (Some((SchemaType::Int32, _)), Value::Int32(number)) => write_integer(out, *number),
+            (Some((SchemaType::Int64, _)), Value::Int64(number)) => write_integer(out, *number),
+            _ => match self.to_json(schema, value)? {
+                Json::Null => out.push_str("null"),
+                Json::String(text) => write_text(out, &text),
+                json => display(out, json),
+            },
         }
         Ok(())
     }
 }
 
 fn write_text(out: &mut String, text: &str) {
-    let is_plain = |byte: u8| (b' '..FOUR_BYTES).contains(&byte) && byte != b'"' && byte != b'\\';
-    if text.bytes().all(is_plain) {
-        out.extend(["\"", text, "\""]);
+    if text.bytes().fold(true, |is_plain, byte| is_plain & IS_PLAIN[usize::from(byte)]) {
+        out.push('"');
+        out.push_str(text);
+        out.push('"');
     } else {
         display(out, Json::from(text));
     }
+}
+
+fn write_integer(out: &mut String, number: impl itoa::Integer) {
+    out.push_str(itoa::Buffer::new().format(number));
 }
 
 fn display(out: &mut String, value: impl Display) {
