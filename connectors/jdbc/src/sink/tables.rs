@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
@@ -19,6 +20,8 @@ use crate::{DatabaseError, TableName};
 
 /// Largest scale that all databases support.
 const SCALE_MAX: i32 = 30;
+/// How long a table's primary key is trusted for the deletes of former keys.
+const KEY_LIFETIME: Duration = Duration::from_secs(1);
 
 /// A table's columns by name.
 type Columns = BTreeMap<String, ExistingColumn>;
@@ -39,6 +42,8 @@ pub struct TableCache {
     row_columns: BTreeMap<TableName, Arc<SinkColumns>>,
     /// The columns of each table whose scale the database has refused to change.
     fixed_scales: BTreeMap<TableName, BTreeSet<String>>,
+    /// When each table was last looked up for the delete of a former key.
+    key_checks: BTreeMap<TableName, Instant>,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
@@ -69,7 +74,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist, or of a former key whose columns it lacks.
+    /// a delete from a table that does not exist, or of a former key that is not the table's key.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -78,13 +83,24 @@ impl TableCache {
     ) -> Result<Option<Arc<SinkColumns>>, WriteError> {
         let table = &change.table;
         let record: &ConnectRecord = &change.record;
-        let mut columns = fields::columns(config, &table.name, record)?;
+        let is_former_key = former_key_reason(record).is_some();
+        let mut columns = match fields::columns(config, &table.name, record) {
+            // The sink's settings name the fields of the current key.
+            Err(_) if is_former_key => return Ok(None),
+            columns => columns?,
+        };
         for column in &mut columns {
             column.name = column_name::<D>(config, column);
         }
         check_names::<D>(table, &columns)?;
         let name = config.quotes::<D>().table(table);
         let mut editor = TableEditor { connection, config, name, is_frozen: self.is_frozen };
+        // A former key follows a migration, which the user may have repeated in this table.
+        if is_former_key && self.key_checks.get(table).is_none_or(|at| at.elapsed() > KEY_LIFETIME)
+        {
+            self.key_checks.insert(table.clone(), Instant::now());
+            self.existing.remove(table);
+        }
         let mut existing = match self.existing.remove(table) {
             Some(existing) => existing,
             None => editor.look_up().await?,
@@ -96,11 +112,12 @@ impl TableCache {
         if !config.auto_evolve && !existing.is_empty() {
             omit_undeclared(table, &existing, &mut columns);
         }
+        // The row may already have arrived under its new key, from another partition.
+        if is_former_key && (lacks_key(&existing, &columns) || has_other_key(&existing, &columns)) {
+            self.existing.insert(table.clone(), existing);
+            return Ok(None);
+        }
         if change.operation == Operation::Delete && lacks_key(&existing, &columns) {
-            if former_key_reason(record).is_some() {
-                self.existing.insert(table.clone(), existing);
-                return Ok(None);
-            }
             // The column may have been renamed since the table was cached.
             existing = editor.look_up().await?;
             if lacks_key(&existing, &columns) {
@@ -238,6 +255,15 @@ pub fn find<'a>(
 fn lacks_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
     let is_missing = |column: &SinkColumn| column.is_key && find(existing, &column.name).is_none();
     !existing.is_empty() && columns.iter().any(is_missing)
+}
+
+/// Returns true if the table has a primary key that differs from the record's key.
+fn has_other_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
+    let width = existing.values().filter(|column| column.is_primary).count();
+    let mut keys = columns.iter().filter(|column| column.is_key);
+    let is_primary =
+        |key: &SinkColumn| find(existing, &key.name).is_some_and(|(_, column)| column.is_primary);
+    width > 0 && (keys.clone().count() != width || !keys.all(is_primary))
 }
 
 /// Maps the one key field that has no column to the one primary key column that has no field.

@@ -110,7 +110,7 @@ impl TestDatabase<'_> {
         let former = |field| delete(field, "A").with_header("__ottla.former.key", "renamed");
         platform.send([former("k"), delete("k", "B"), former("id"), delete("k", "d")]);
         self.expect(platform, "renamed", rows, "A1");
-        // The delete of a redefined key applies only if the table has its column.
+        // The delete of a redefined key applies only if it is the table's key.
         (self.sql)("INSERT INTO renamed VALUES ('e', 6)");
         let redefined =
             |field, key| delete(field, key).with_header("__ottla.former.key", "redefined");

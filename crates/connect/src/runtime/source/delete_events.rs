@@ -42,12 +42,6 @@ impl Template {
         self.row.field(name).is_some()
     }
 
-    /// Returns the names of the columns that follow this column in the table's events.
-    pub fn columns_after(&self, name: &str) -> impl Iterator<Item = &str> {
-        let next = self.row.field(name).map_or(usize::MAX, |(index, _)| index + 1);
-        self.row.fields.iter().skip(next).map(|field| field.name.as_str())
-    }
-
     /// Adds a key without fields, so that transforms add the fields that identify the table.
     pub fn with_empty_key(&self) -> Template {
         let name = self.row.name.as_deref().and_then(|name| name.strip_suffix("Value"));

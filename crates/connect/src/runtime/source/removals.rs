@@ -51,6 +51,8 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 /// Subject of the warning about a topic that cannot be read at the moment.
 const READ: &str = "reading a topic for deletes";
+/// Subject of the warning about a snapshot that waits for a commit.
+const WAIT: &str = "commit before a snapshot";
 
 /// A task's state between removals, by the tables' topics before the transforms.
 pub struct Removals {
@@ -163,9 +165,11 @@ impl SourceRunner {
             let limit = self.context.config.offset_flush_timeout;
             submitted.commit(&self.offsets, limit, task).await?;
             while !submitted.is_committed() {
+                retrying(WAIT, "all changes are waiting for the offsets to be written");
                 sleep(RETRY_BACKOFF).await;
                 submitted.commit(&self.offsets, limit, task).await?;
             }
+            resolve(WAIT);
         }
         Ok(())
     }
@@ -531,7 +535,8 @@ impl SourceRunner {
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
         let Stale { key, hash, encoding, is_superseded, row } = stale;
         let Row { mut event, key_schema, has_former_column } = row;
-        let mut is_former_key = is_superseded || has_former_column;
+        let mut is_former_key =
+            is_superseded || has_former_column || encoding == Encoding::Redefined;
         let mut records = Vec::new();
         if encoding == Encoding::Renamed {
             let current = std::mem::replace(&mut event, Event::Derived(KeyValues::new(), None));
@@ -706,17 +711,9 @@ impl Plan {
     /// Compares the key of a stored record with the current key, if that is known.
     fn encoding(&self, key: &KeyShape, stored: &ConnectRecord) -> Option<Encoding> {
         let row = member(&stored.value.value, "after").unwrap_or(&stored.value.value);
-        let current = self.shape.as_ref()?;
-        let is_rename = |old: &str, new: &str| {
-            // Another column may have taken the former name. A renamed column keeps its position,
-            // whereas an added column follows those that the stored row has.
-            let mut later = self.template().into_iter().flat_map(|known| known.columns_after(new));
-            member(row, new).is_none()
-                && current.names().all(|name| name != old)
-                && (self.is_former_column(old)
-                    || later.any(|name| name == old || member(row, name).is_some()))
-        };
-        Some(key.encoding(current, is_rename))
+        let is_rename =
+            |old: &str, new: &str| self.is_former_column(old) && member(row, new).is_none();
+        Some(key.encoding(self.shape.as_ref()?, is_rename))
     }
 
     /// Returns true if the table is known to have no column with this name.
