@@ -27,7 +27,7 @@ const FIELDS_MAX: usize = 10_000;
 /// A field of a collection, with its dotted path.
 type FieldName = (Namespace, String);
 
-/// What a task knows about the forms of its collections' fields.
+/// The known forms of the fields in a task's collections.
 #[derive(Default)]
 pub struct FieldForms {
     is_native: HashMap<FieldName, bool>,
