@@ -121,12 +121,13 @@ pub(crate) async fn create(
                     }
                 }
                 Err(error) if error.code.is_retriable() => retries.push(topic),
-                // Only Ottla's brokers know the setting.
+                // Only Ottla's brokers know the setting. One that the user has set is not dropped.
                 Err(error)
                     if matches!(
                         error.code,
                         ErrorCode::InvalidConfig | ErrorCode::PolicyViolation
-                    ) && topic.configs.contains_key(RETENTION_FROM_APPEND) =>
+                    ) && topic.configs.contains_key(RETENTION_FROM_APPEND)
+                        && !settings.topic_configs.contains_key(RETENTION_FROM_APPEND) =>
                 {
                     topic.configs.remove(RETENTION_FROM_APPEND);
                     retries.push(topic);
