@@ -14,7 +14,7 @@ use ottla_sql_language::budget::MemoryBudget;
 use ottla_sql_language::datum::{Datum, heap_bytes};
 use ottla_sql_language::expression::{Compiler, Scope, Settings, TypedExpr};
 use ottla_sql_language::functions::{FunctionContext, FunctionRegistry};
-use ottla_sql_language::parser::syntax::{Comparison, Expr, Query, Statement};
+use ottla_sql_language::parser::syntax::{CONCATENATION, Comparison, Expr, Query, Statement};
 use ottla_sql_language::parser::{CustomTypes, parse};
 use ottla_sql_language::types::SqlType;
 
@@ -317,7 +317,7 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
         Expr::Aggregate(_) | Expr::Over(_) => {
             Err("filters have no aggregate or window functions".to_owned())
         }
-        Expr::Call(name, _) if !FUNCTIONS.contains(&name.as_str()) => {
+        Expr::Call(name, _) if !FUNCTIONS.contains(&name.as_str()) && name != CONCATENATION => {
             Err(format!("filters have no function {name}, only {}", FUNCTIONS.join(", ")))
         }
         Expr::Compare(Comparison::Equal | Comparison::NotEqual, item, two)

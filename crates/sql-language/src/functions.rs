@@ -17,6 +17,7 @@ mod moments;
 mod numbers;
 mod overloads;
 mod pattern_cache;
+mod postgresql;
 mod ranked;
 #[cfg(test)]
 mod regex_tests;
@@ -38,6 +39,7 @@ use ottla_java::similar::nearest;
 
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
+use crate::parser::syntax::CONCATENATION;
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
@@ -138,11 +140,12 @@ impl Default for FunctionRegistry {
 pub const SINGLE_VALUE: &str = "single value";
 
 /// Each alias and the function that it names.
-const ALIASES: [(&str, &str); 4] = [
+const ALIASES: [(&str, &str); 5] = [
     ("CARDINALITY", "ARRAY_LENGTH"),
     ("CEILING", "CEIL"),
     ("CHARACTER_LENGTH", "CHAR_LENGTH"),
     ("POW", "POWER"),
+    (CONCATENATION, "CONCAT"),
 ];
 
 /// Functions that take a lambda. The expression compiler implements them.
@@ -172,6 +175,7 @@ impl FunctionRegistry {
         }
         functions.table.insert("UNNEST".to_owned(), functions.table["EXPLODE"].clone());
         functions.variants = vec![
+            (Rules::Postgresql, Arc::new(Self::postgresql_variants())),
             (Rules::Legacy, Arc::new(Self::legacy_variants())),
             (Rules::Standard, Arc::new(Self::standard_variants())),
         ];
@@ -194,6 +198,12 @@ impl FunctionRegistry {
             ..=1 => Ok(a[1].clone()),
             rows => Err(format!("A subquery that is used as a value returned {rows} rows")),
         });
+        functions
+    }
+
+    fn postgresql_variants() -> Self {
+        let mut functions = Self::standard_variants();
+        postgresql::register(&mut functions);
         functions
     }
 

@@ -6,6 +6,7 @@
 //! - [`budget`]: the memory that queries and filters may hold
 //! - [`time`], [`interval`], [`types`], [`datum`]: SQL types and values
 //! - [`encoding`]: the encoding of values in state stores, internal topics and requests between servers
+//! - [`text_form`]: PostgreSQL's text forms of values
 //! - [`rules`]: the two languages, and the differences between their expressions
 //! - [`parser`]: parses text into statements
 //! - [`functions`]: the built-in functions
@@ -22,5 +23,6 @@ pub mod parser;
 pub mod rules;
 mod sql_state;
 pub mod stack;
+pub mod text_form;
 pub mod time;
 pub mod types;

@@ -43,7 +43,7 @@ impl Language {
     pub fn rules(self) -> Rules {
         match self {
             Self::Ksqldb => Rules::Ksqldb,
-            Self::Postgresql => Rules::Standard,
+            Self::Postgresql => Rules::Postgresql,
         }
     }
 }
@@ -61,15 +61,23 @@ pub enum Rules {
     /// error, and an operator's error makes the whole expression NULL.
     #[default]
     Ksqldb,
-    /// Standard SQL, with three-valued logic. An operation that fails is NULL and is reported, and
-    /// the enclosing expression continues.
+    /// A view that release 0.4.0 stored. It has the logic of [`Postgresql`](Self::Postgresql), but
+    /// ksqlDB's casts and most of its functions, and NULL sorts lowest.
     Standard,
+    /// PostgreSQL's language, with three-valued logic. An operation that fails is NULL and is
+    /// reported, and the enclosing expression continues.
+    Postgresql,
 }
 
 impl Rules {
+    /// Returns true if NULL is a value, as in standard SQL.
+    pub fn is_standard(self) -> bool {
+        matches!(self, Self::Standard | Self::Postgresql)
+    }
+
     /// Returns the order of strings.
     pub fn collation(self) -> Collation {
-        if self == Self::Standard { Collation::CodePoint } else { Collation::Utf16 }
+        if self.is_standard() { Collation::CodePoint } else { Collation::Utf16 }
     }
 }
 

@@ -36,7 +36,7 @@ impl Planner<'_> {
         let mut compiler = Compiler::new(columns, self.functions, self.settings);
         compiler.rules = self.rules;
         compiler.statement_time = self.statement_time;
-        if self.rules == Rules::Standard {
+        if self.rules.is_standard() {
             compiler.memory_limit = MemoryLimit::STANDARD;
         }
         compiler

@@ -4,20 +4,6 @@ use super::push::create;
 use super::server::SqlNode;
 
 #[tokio::test]
-async fn backslash_group_in_a_replacement_draws_a_warning() {
-    let sql = SqlNode::start().await;
-    for (query, has_warning) in [
-        (r"SELECT REGEXP_REPLACE('ab', '(a)', '\1');", true),
-        (r"WITH w AS (SELECT REGEXP_REPLACE('ab', '(a)', '<\1>') AS r) SELECT r FROM w;", true),
-        (r"SELECT REGEXP_REPLACE('aa', '(a)\1', '$1');", false),
-        (r"SELECT REGEXP_REPLACE('ab', '(a)', '\\1');", false),
-    ] {
-        let (_, errors) = sql.prompt(query);
-        assert_eq!(errors.contains("write $1"), has_warning, "{query}: {errors}");
-    }
-}
-
-#[tokio::test]
 async fn continuous_query_that_can_omit_rows_has_one_warning() {
     let sql = SqlNode::start().await;
     for (kind, name, partitions) in

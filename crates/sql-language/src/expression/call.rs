@@ -7,7 +7,9 @@ use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::functions::growth::growth;
 use crate::functions::{CallResult, check_constant, clock_value};
-use crate::parser::syntax::Expr;
+use crate::parser::syntax::{CONCATENATION, Expr};
+use crate::rules::Rules;
+use crate::text_form;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
@@ -19,7 +21,9 @@ impl Compiler<'_> {
         if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
             refuse!("Function {name} cannot be used here.");
         }
-        if name == "CONCAT" && self.is_standard() {
+        if matches!(name, "CONCAT" | "CONCAT_WS") && self.rules == Rules::Postgresql {
+            typed = typed.into_iter().map(|argument| self.as_text(argument)).collect();
+        } else if matches!(name, "CONCAT" | CONCATENATION) && self.is_standard() {
             typed = self.as_strings(typed)?;
         }
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
@@ -70,6 +74,15 @@ impl Compiler<'_> {
             && call.arguments.iter().all(|argument| argument.as_literal().is_some());
         let typed = call.into_expression(result);
         if is_constant { self.fallible(typed, true) } else { typed }
+    }
+
+    /// Converts an argument to its text form, in which a boolean is `t` or `f`.
+    fn as_text(&self, argument: TypedExpr) -> TypedExpr {
+        if matches!(argument.kind, None | Some(SqlType::String)) {
+            return argument;
+        }
+        let text = |values: &[Datum]| Ok(Datum::string(text_form::text(&values[0])));
+        self.strict_call(SqlType::String, vec![argument], text)
     }
 
     /// Converts the operands of `||` to strings, unless one of them is `BYTES` or is nested.

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_java::decimal::{Decimal, Rounding};
 
+use super::postgresql_cast;
 use crate::datum::Datum;
 use crate::functions::CallResult;
 use crate::interval::Interval;
@@ -19,10 +20,10 @@ pub fn is_supported(from: &SqlType, to: &SqlType, rules: Rules) -> bool {
     use SqlType::{Array, Boolean, Bytes, Date, Map, String, Struct, Time, Timestamp};
     match (from, to) {
         _ if from == to => true,
-        (_, String) => *from != Bytes,
+        (_, String) => *from != Bytes || rules == Rules::Postgresql,
         (String, to) => !to.is_nested() && *to != Bytes,
         (Timestamp, Date | Time) | (Date, Timestamp) => true,
-        (Boolean, SqlType::Integer) | (SqlType::Integer, Boolean) => rules == Rules::Standard,
+        (Boolean, SqlType::Integer) | (SqlType::Integer, Boolean) => rules.is_standard(),
         (Boolean, _) | (_, Boolean) => false,
         (Array(from), Array(to)) => is_supported(from, to),
         (Map(from_key, from), Map(to_key, to)) => {
@@ -60,6 +61,11 @@ pub fn convert_by(value: &Datum, to: &SqlType, rules: Rules) -> CallResult {
     if value.is_null() {
         return Ok(Datum::Null);
     }
+    if rules == Rules::Postgresql
+        && let Some(converted) = postgresql_cast::convert(value, to)
+    {
+        return converted;
+    }
     let conversion_error = || format!("Cannot convert '{value}' to {to}");
     let converted = match (to, value) {
         (SqlType::Boolean, Datum::Boolean(_))
@@ -76,7 +82,7 @@ pub fn convert_by(value: &Datum, to: &SqlType, rules: Rules) -> CallResult {
         (_, Datum::String(text)) => parse_string(text.trim(), to, rules),
         (SqlType::Integer, Datum::Boolean(holds)) => Some(Datum::Integer((*holds).into())),
         (SqlType::Boolean, Datum::Integer(number)) => Some(Datum::Boolean(*number != 0)),
-        (SqlType::Integer | SqlType::Bigint, _) if rules == Rules::Standard => {
+        (SqlType::Integer | SqlType::Bigint, _) if rules.is_standard() => {
             let overflow = || format!("Numeric field overflow: {value} does not fit into {to}");
             let integer = truncate(value).and_then(|integer| Datum::from_integer(integer, to).ok());
             Some(integer.ok_or_else(overflow)?)

@@ -5,12 +5,13 @@
 
 use ottla_java::decimal::Decimal;
 
-use super::cast::{convert, parse_boolean};
+use super::cast::{convert, convert_by, parse_boolean};
 use super::{Compiler, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::functions::signature::{widens, wider};
 use crate::parser::syntax::Expr;
+use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
@@ -71,7 +72,7 @@ impl Compiler<'_> {
                 return Ok(Some(SqlType::Struct(fields)));
             }
             (_, Expr::Literal(Datum::String(text))) if common != SqlType::String => {
-                return text_type(text, &common).map(Some);
+                return text_type(text, &common, self.rules).map(Some);
             }
             _ => {}
         }
@@ -144,7 +145,7 @@ impl Compiler<'_> {
                 parts
             }
             (Expr::Literal(value), _) => {
-                let value = coerce_literal(value, kind)?;
+                let value = coerce_literal(value, kind, self.rules)?;
                 return Ok(TypedExpr::literal(Some(kind.clone()), value));
             }
             _ => {
@@ -174,9 +175,12 @@ fn invalid_literal(value: &impl std::fmt::Display, kind: &SqlType) -> Error {
 }
 
 /// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
-fn coerce_literal(value: &Datum, kind: &SqlType) -> Result<Datum> {
+fn coerce_literal(value: &Datum, kind: &SqlType, rules: Rules) -> Result<Datum> {
     let invalid = || invalid_literal(value, kind);
     match (value, kind) {
+        (Datum::String(_), _) if rules == Rules::Postgresql => {
+            convert_by(value, kind, rules).map_err(|_| invalid())
+        }
         (Datum::String(text), SqlType::Boolean) => {
             parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
         }
@@ -186,17 +190,18 @@ fn coerce_literal(value: &Datum, kind: &SqlType) -> Result<Datum> {
 }
 
 /// Converts a string literal so that it can be compared with a value of type `other`.
-pub(super) fn adapted_literal(text: &str, other: &SqlType) -> Result<TypedExpr> {
-    let kind = text_type(text, other)?;
-    let value = coerce_literal(&Datum::string(text), &kind)?;
+pub(super) fn adapted_literal(text: &str, other: &SqlType, rules: Rules) -> Result<TypedExpr> {
+    let kind = text_type(text, other, rules)?;
+    let value = coerce_literal(&Datum::string(text), &kind, rules)?;
     Ok(TypedExpr::literal(Some(kind), value))
 }
 
 /// Returns the common type of a string literal and items of type `common`.
-fn text_type(text: &str, common: &SqlType) -> Result<SqlType> {
+fn text_type(text: &str, common: &SqlType, rules: Rules) -> Result<SqlType> {
     let invalid = || invalid_literal(&text, common);
-    if !common.is_numeric() {
-        coerce_literal(&Datum::string(text), common)?;
+    // PostgreSQL reads `'NaN'` and `'Infinity'` as doubles too.
+    if !common.is_numeric() || *common == SqlType::Double && rules == Rules::Postgresql {
+        coerce_literal(&Datum::string(text), common, rules)?;
         return Ok(common.clone());
     }
     let number = Decimal::parse(text.trim()).ok_or_else(invalid)?;

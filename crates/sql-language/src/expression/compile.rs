@@ -11,6 +11,7 @@ use crate::error::{Result, refuse};
 use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
 use crate::parser::Names;
 use crate::parser::syntax::Expr;
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 /// Number of nesting levels between checks of the remaining stack space. Few expressions are this
@@ -127,7 +128,10 @@ impl Compiler<'_> {
             }
             Expr::Not(inner) => Ok(not(self.condition(inner)?)),
             Expr::In(value, items) => self.in_list(value, items),
-            Expr::Like(value, pattern, escape) => self.like(value, pattern, *escape),
+            Expr::Like(value, pattern, escape) => {
+                let default = (self.rules == Rules::Postgresql).then_some('\\');
+                self.like(value, pattern, escape.or(default))
+            }
             Expr::IsNull(inner) | Expr::IsNotNull(inner) => {
                 let expected = matches!(expression, Expr::IsNull(_));
                 let inner = self.compile_expression(inner)?;
@@ -209,6 +213,7 @@ impl Compiler<'_> {
                     index
                 };
                 let index = self.operand(index, "an index is null");
+                let counts_back = self.rules != Rules::Postgresql;
                 Ok(TypedExpr::new(element, move |scope| {
                     let Datum::Array(elements) = (typed.eval)(scope)? else {
                         return Ok(Datum::Null);
@@ -218,7 +223,11 @@ impl Compiler<'_> {
                         index => index.as_i64().ok_or("an index is not an integer")?,
                     };
                     let count = i64::try_from(elements.len()).unwrap_or(i64::MAX);
-                    let position = if index < 0 { count + index } else { index - 1 };
+                    let position = if index < 0 && counts_back {
+                        count + index
+                    } else {
+                        index.saturating_sub(1)
+                    };
                     let position = usize::try_from(position).ok();
                     Ok(position
                         .and_then(|position| elements.get(position))

@@ -99,7 +99,7 @@ impl Compiler<'_> {
                     && (kind.is_numeric()
                         || matches!(kind, SqlType::Boolean | SqlType::Interval)) =>
             {
-                super::coerce::adapted_literal(text, kind)
+                super::coerce::adapted_literal(text, kind, self.rules)
             }
             _ => Ok(operand),
         }

@@ -11,12 +11,11 @@ use super::memory::TOO_LARGE;
 use super::supervisor::CANCELED;
 use super::{Compiler, Form, Scope, TypedExpr};
 use crate::datum::Datum;
-use crate::rules::Rules;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
     pub(super) fn is_standard(&self) -> bool {
-        self.rules == Rules::Standard
+        self.rules.is_standard()
     }
 
     /// Wraps an operand. Under ksqlDB's rules, NULL fails with `message`.

@@ -14,6 +14,7 @@ mod like;
 pub mod memory;
 pub mod operators;
 mod placeholders;
+mod postgresql_cast;
 mod scope;
 mod supervisor;
 mod temporal;

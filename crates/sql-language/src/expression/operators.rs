@@ -215,7 +215,7 @@ pub(super) fn is_comparable(
         Comparison::Equal | Comparison::NotEqual | Comparison::Distinct | Comparison::NotDistinct
     );
     match (left, right) {
-        (SqlType::Boolean, SqlType::Boolean) => is_equality || rules == Rules::Standard,
+        (SqlType::Boolean, SqlType::Boolean) => is_equality || rules.is_standard(),
         (SqlType::Array(_), SqlType::Array(_))
         | (SqlType::Map(..), SqlType::Map(..))
         | (SqlType::Struct(_), SqlType::Struct(_)) => is_equality && left == right,
@@ -233,7 +233,7 @@ fn compare_values(a: &Datum, b: &Datum, rules: Rules) -> Option<Ordering> {
     }
     let a = a.as_f64()?;
     let b = b.as_f64()?;
-    a.partial_cmp(&b).or_else(|| (rules == Rules::Standard).then(|| a.is_nan().cmp(&b.is_nan())))
+    a.partial_cmp(&b).or_else(|| rules.is_standard().then(|| a.is_nan().cmp(&b.is_nan())))
 }
 
 /// Returns the result of a comparison, which is `None` if it is unknown.

@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 202] = [
+const DESCRIPTIONS: [(&str, &str); 203] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
@@ -269,6 +269,7 @@ const DESCRIPTIONS: [(&str, &str); 202] = [
     ("SUM_LIST", "Sum of the numbers in all lists of the group."),
     ("TAN", "Tangent of an angle in radians."),
     ("TANH", "Hyperbolic tangent."),
+    ("TEXTCAT", "The same as the operator ||."),
     ("TIMEADD", "Adds a number of units, such as MINUTES, to a time."),
     ("TIMESTAMPADD", "Adds a number of units, such as HOURS, to a timestamp."),
     ("TIMESTAMPSUB", "Subtracts a number of units, such as HOURS, from a timestamp."),

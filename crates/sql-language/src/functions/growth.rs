@@ -13,7 +13,7 @@ const SMALL_BYTES: usize = 16 << 20;
 /// Returns a function's estimate, or `None` if measuring its result is sufficient.
 pub fn growth(function: &str) -> Option<Growth> {
     Some(match function {
-        "CONCAT" => |a| joined(a, 0),
+        "CONCAT" | "TEXTCAT" => |a| joined(a, 0),
         "CONCAT_WS" => |a| joined(&a[1..], heap_bytes(&a[0])),
         "ARRAY_JOIN" => |a| joined(array_arg(a, 0), string_arg(a, 1).len()),
         "LPAD" | "RPAD" => |a| usize::try_from(integer_arg(a, 1)).unwrap_or(0),

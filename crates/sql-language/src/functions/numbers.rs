@@ -238,7 +238,7 @@ pub(super) fn register_extremes(functions: &mut FunctionRegistry, rules: Rules) 
     let order = move |left: &&Datum, right: &&Datum| rules.collation().compare(left, right);
     let kinds =
         ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"];
-    for kind in kinds.into_iter().chain((rules == Rules::Standard).then_some("INTERVAL")) {
+    for kind in kinds.into_iter().chain(rules.is_standard().then_some("INTERVAL")) {
         let params = format!("{kind}, {kind}...");
         functions.add_lenient("GREATEST", &params, kind, move |a| {
             Ok(a.iter().filter(|value| !value.is_null()).max_by(order).cloned().unwrap_or_default())

@@ -88,7 +88,7 @@ pub fn choose_overload(
         .with_state(SqlState::UndefinedFunction));
     };
     candidates.retain(|(rank, ..)| *rank == best);
-    if rules == Rules::Standard {
+    if rules.is_standard() {
         // An exact type is better than a double, and a timestamp is better than a date.
         let is_lossy =
             |param: &&ParamType| matches!(param, ParamType::Exact(SqlType::Double | SqlType::Date));

@@ -187,7 +187,7 @@ impl ParamType {
         match (argument, expected) {
             (SqlType::String, SqlType::Interval) => true,
             (SqlType::Bigint | SqlType::Decimal(_, 0), SqlType::Integer | SqlType::Bigint)
-            | (SqlType::Date, SqlType::Timestamp) => rules == Rules::Standard,
+            | (SqlType::Date, SqlType::Timestamp) => rules.is_standard(),
             _ => false,
         }
     }

@@ -26,6 +26,8 @@ pub(super) struct Parser<'t> {
     pub(super) lambda_variables: Vec<String>,
     /// The number of set operations in the current statement. Each nests its left operand.
     pub(super) set_operations: usize,
+    /// Whether the current statement's form shows that it has ksqlDB's language.
+    pub(super) is_ksqldb: bool,
     pub(super) parameters: &'t [Parameter],
     /// The indexes of the tokens that were parsed as identifiers.
     pub(super) names: Vec<usize>,
@@ -45,6 +47,7 @@ impl<'t> Parser<'t> {
             height: 0,
             lambda_variables,
             set_operations: 0,
+            is_ksqldb: false,
             parameters: &[],
             names: Vec::new(),
         })

@@ -52,8 +52,8 @@ impl Parser<'_> {
                 TokenKind::Symbol("-") => Arithmetic::Subtract,
                 TokenKind::Symbol("||") => {
                     self.next();
-                    left =
-                        Expr::Call("CONCAT".to_owned(), vec![left, self.operand(Self::product)?]);
+                    let name = if self.is_ksqldb { "CONCAT" } else { super::syntax::CONCATENATION };
+                    left = Expr::call(name, [left, self.operand(Self::product)?]);
                     continue;
                 }
                 _ => return Ok(left),

@@ -38,6 +38,7 @@ impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Parsed> {
         let start = self.peek().bytes.0;
         self.set_operations = 0;
+        self.is_ksqldb = false;
         let statement = self.any_statement()?;
         let end = self.peek().bytes.0;
         if !self.is_symbol(0, ";") {
@@ -148,6 +149,7 @@ impl Parser<'_> {
             if has_elements { self.elements(kind)? } else { (Vec::new(), None) };
         let properties = self.properties()?;
         if !has_elements && !is_source && self.eat_keyword("AS") {
+            self.is_ksqldb = true;
             let query = self.query()?;
             let create = CreateAs { kind, name, or_replace, if_not_exists, properties, query };
             return Ok(Statement::CreateAs(Box::new(create)));
@@ -245,6 +247,7 @@ impl Parser<'_> {
         // `WITH name` starts the query, and `WITH (` starts the properties.
         let properties = if self.is_identifier(1) { Vec::new() } else { self.properties()? };
         if self.is_query_next() && !self.is_keyword(0, "VALUES") {
+            self.is_ksqldb = true;
             let query = Box::new(self.query()?);
             return Ok(Statement::InsertSelect { target, location, properties, query });
         }

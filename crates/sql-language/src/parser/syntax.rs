@@ -6,6 +6,9 @@ use crate::datum::Datum;
 use crate::types::SqlType;
 pub use expression::*;
 
+/// The function that the operator `||` calls.
+pub const CONCATENATION: &str = "TEXTCAT";
+
 /// The 1-based line and column of a token. All locations compare equal, so that expressions are
 /// compared by content only.
 #[derive(Clone, Copy, Debug, Default)]

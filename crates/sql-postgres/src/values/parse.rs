@@ -6,7 +6,7 @@ use std::str::FromStr;
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::datum::Datum;
 use ottla_sql::interval::Interval;
-use ottla_sql::time;
+use ottla_sql::{text_form, time};
 
 use super::excerpt;
 use crate::error::{Error, Result, SqlState};
@@ -29,10 +29,10 @@ pub(super) fn value(text: &str, kind: WireType) -> Result<Datum> {
     let trimmed = text.trim();
     let value = match kind.base.scalar {
         Scalar::Text | Scalar::Json | Scalar::Jsonb | Scalar::Uuid => Some(Datum::string(text)),
-        Scalar::Boolean => boolean(trimmed).map(Datum::Boolean),
+        Scalar::Boolean => text_form::parse_boolean(trimmed).map(Datum::Boolean),
         Scalar::Int2 | Scalar::Int4 => Some(Datum::Integer(integer(trimmed, kind)?)),
         Scalar::Int8 => Some(Datum::Bigint(integer(trimmed, kind)?)),
-        Scalar::Float4 | Scalar::Float8 => double(trimmed).map(Datum::Double),
+        Scalar::Float4 | Scalar::Float8 => text_form::parse_double(trimmed).map(Datum::Double),
         Scalar::Numeric => decimal(trimmed).map(Datum::Decimal),
         Scalar::Bytea => bytes(text).map(|bytes| Datum::Bytes(bytes.into())),
         Scalar::Date => date(trimmed).map(Datum::Date),
@@ -67,18 +67,6 @@ fn invalid(text: &str, kind: WireType) -> Error {
     )
 }
 
-fn boolean(text: &str) -> Option<bool> {
-    let text = text.to_ascii_lowercase();
-    match &text[..] {
-        "" => None,
-        "1" | "on" => Some(true),
-        "0" | "of" | "off" => Some(false),
-        _ if "true".starts_with(&text) || "yes".starts_with(&text) => Some(true),
-        _ if "false".starts_with(&text) || "no".starts_with(&text) => Some(false),
-        _ => None,
-    }
-}
-
 fn integer<N: FromStr<Err = ParseIntError>>(text: &str, kind: WireType) -> Result<N> {
     text.parse().map_err(|error: ParseIntError| match error.kind() {
         IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => Error::new(
@@ -87,11 +75,6 @@ fn integer<N: FromStr<Err = ParseIntError>>(text: &str, kind: WireType) -> Resul
         ),
         _ => invalid(text, kind),
     })
-}
-
-fn double(text: &str) -> Option<f64> {
-    let has_digits = text.contains(|next: char| next.is_ascii_digit());
-    text.parse().ok().filter(|number: &f64| number.is_finite() || !has_digits)
 }
 
 pub(super) fn decimal(text: &str) -> Option<Decimal> {

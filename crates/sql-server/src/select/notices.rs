@@ -4,7 +4,7 @@
 //! its earlier ones, so every warning repeats the notices.
 
 use ottla_sql::Engine;
-use ottla_sql::engine::{StatementPlan, replacement_warning};
+use ottla_sql::engine::StatementPlan;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::undeclared::InferredSource;
@@ -47,7 +47,6 @@ pub(crate) async fn prepare(
     if !session.skips_forwarding {
         notices.cautions = AwaitedViews::new(server, session, names).warnings(server).await;
     }
-    notices.cautions.extend(replacement_warning(query).map(str::to_owned));
     if query.emit.is_some() && !query.is_subscription() {
         let mut engine = server.metastore().engine.clone();
         session.apply_to(&mut engine);

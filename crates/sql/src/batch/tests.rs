@@ -134,7 +134,7 @@ fn kernels_give_the_values_and_errors_of_the_closures() {
                 panic!("{text}")
             };
             let mut compiler = Compiler::new(&columns, &functions, &settings);
-            compiler.rules = rng.pick(&[Rules::Ksqldb, Rules::Standard]);
+            compiler.rules = rng.pick(&[Rules::Ksqldb, Rules::Standard, Rules::Postgresql]);
             let Ok(typed) = compiler.compile(&values[0][0]) else {
                 continue;
             };

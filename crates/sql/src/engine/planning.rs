@@ -76,7 +76,10 @@ impl Engine {
         let outcome = outcome.map_err(|error| PlanError { error, outage: recording.outage() })?;
         let mut plan = StatementPlan {
             version: self.context.version,
-            rules: self.context.rules,
+            rules: match parsed.statement {
+                Statement::CreateView(_) => self.view_rules(),
+                _ => self.context.rules,
+            },
             zone: self.zone.clone(),
             ..StatementPlan::with_settings(&self.settings)
         };

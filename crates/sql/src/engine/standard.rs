@@ -15,6 +15,7 @@ use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
 use crate::executor::{PhysicalPlan, with_expiry};
 use crate::parser::syntax::{Query, SourceKind};
+use crate::rules::Rules;
 use crate::standard::Plan;
 use crate::standard::plan::{Operation, Scan};
 use crate::topology::Materialization;
@@ -61,7 +62,9 @@ impl Engine {
             // An edited statement can have the same layout.
             let inputs =
                 if id.starts_with(QUERY_PREFIX) { identity(&new.plan) } else { String::new() };
-            let hash = hash(&format!("{state_hash} {query}{inputs}"));
+            let is_current = id.starts_with(QUERY_PREFIX) && self.view_rules() == Rules::Postgresql;
+            let text = if is_current { format!("{query} 2") } else { earlier_text(query) };
+            let hash = hash(&format!("{state_hash} {text}{inputs}"));
             new.application_id = format!("{}{HASH_MARKER}{hash}", new.application_id);
             let mut topics =
                 self.earlier_topics(id, HASH_MARKER).chain(self.earlier_topics(id, "-"));
@@ -210,4 +213,13 @@ fn identity(plan: &Plan) -> String {
     let topics = plan.sources().map(|source| source.format.topic.clone());
     let columns = plan.result().columns.iter().map(|(name, kind)| format!("{name} {kind}"));
     topics.chain(columns).collect::<Vec<_>>().join(",")
+}
+
+/// Returns a query as release 0.4.0 printed it, which determines the topics of a query in a file.
+/// That release did not tell `||` from `CONCAT`, or a lowest NULL from the default.
+fn earlier_text(query: &Query) -> String {
+    let text = query.to_string().replace("TEXTCAT(", "CONCAT(");
+    let text = text.replace(" DESC NULLS LAST", " DESC");
+    let parts = text.split(" DESC NULLS FIRST").map(|part| part.replace(" NULLS FIRST", ""));
+    parts.collect::<Vec<_>>().join(" DESC NULLS FIRST")
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Engine, PlanVersion, QueryChoices, StatementOutcome};
-use crate::parser::syntax::{Parsed, Query};
+use crate::parser::syntax::{Parsed, Query, Statement};
 use crate::plan::REPARTITION_WINDOWS;
 use crate::schemas::DryRunSchemas;
 
@@ -43,6 +43,22 @@ impl Engine {
                 && !latest.difference(&earlier).any(exists)
         });
         self.context.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
+    }
+
+    /// Prepares for a statement of a queries file whose choices are not stored. A view keeps the
+    /// rules of release 0.4.0 if the cluster has the topics that it gets under those rules.
+    pub fn select_view_rules(&mut self, parsed: &Parsed) {
+        self.set_headless(None);
+        if !matches!(parsed.statement, Statement::CreateView(_)) {
+            return;
+        }
+        self.context.is_from_earlier_release = true;
+        self.context.is_from_earlier_release = match self.dry_run(parsed, PlanVersion::LATEST) {
+            Some(StatementOutcome::Query(query)) => {
+                self.topics.keys().any(|topic| topic.starts_with(query.config.application_id()))
+            }
+            _ => false,
+        };
     }
 
     /// Makes a windowed aggregation repartition its source if the key schema has several versions,

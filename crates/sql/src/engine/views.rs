@@ -164,9 +164,7 @@ impl Engine {
         }
         let plan = self.plan_resolved(&resolved, &create.columns)?;
         let sink = self.view_sink(create, &plan, &id, resolved.inferred.clone())?;
-        // A view in a queries file has run before if its topic exists.
-        let has_run = self.is_headless && self.topics.contains_key(&sink.format.topic);
-        if !has_run && !self.is_replay() {
+        if self.view_rules() == Rules::Postgresql {
             plan.check_grace_periods()?;
         }
         if let Some(replaced) = self.catalog.sources.get(&create.name) {
@@ -237,7 +235,18 @@ impl Engine {
 
     /// Returns the planner for a materialized view or a subscription.
     pub(super) fn view_planner(&self) -> Planner<'_> {
-        Planner { rules: Rules::Standard, ..self.planner() }
+        Planner { rules: self.view_rules(), ..self.planner() }
+    }
+
+    /// Returns the rules of the current statement's view. A stored view keeps its rules, because a
+    /// changed filter could fail to retract a row.
+    pub(super) fn view_rules(&self) -> Rules {
+        let is_earlier_plan = self.is_replay() && self.context.rules != Rules::Postgresql;
+        if is_earlier_plan || self.context.is_from_earlier_release {
+            Rules::Standard
+        } else {
+            Rules::Postgresql
+        }
     }
 
     pub(super) fn drop_view(&mut self, name: &str, if_exists: bool) -> Result<StatementOutcome> {

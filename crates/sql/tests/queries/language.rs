@@ -217,8 +217,8 @@ fn grace_period_that_a_watermark_would_cut_short_is_rejected() {
         engine.explain(&engine.parse(&statement).expect(&statement)[0]).expect(&statement);
     }
 
-    engine.set_headless(None);
-    error_of(&engine, &too_long);
+    // A topic that was created beforehand does not show that a view in a queries file has run.
     engine.topics.insert("R".to_owned(), engine.topics["clicks"]);
-    run(&mut engine, &too_long);
+    engine.select_view_rules(&engine.parse(&too_long).expect("a view")[0]);
+    error_of(&engine, &too_long);
 }

@@ -34,7 +34,7 @@ impl EarlierRun {
     /// Prepares an engine to plan the statement. This may block on the schema registry.
     pub fn prepare(self, engine: &mut Engine, statement: &Parsed) {
         match self {
-            Self::Never => engine.set_headless(None),
+            Self::Never => engine.select_view_rules(statement),
             Self::With(choices) => engine.set_headless(Some(choices)),
             Self::EarlierRelease => engine.select_version_by_topics(statement),
         }

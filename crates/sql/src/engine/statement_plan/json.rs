@@ -29,7 +29,7 @@ struct StoredPlan {
     version: i64,
     settings: BTreeMap<String, String>,
     zone: Option<String>,
-    /// Absent if the query has [`Rules::Legacy`].
+    /// The query's rules: absent for [`Rules::Legacy`], 2 for [`Rules::Postgresql`], and otherwise 1.
     expressions: Option<u32>,
     source: Option<StoredSource>,
     query: Option<QueryPlan>,
@@ -77,7 +77,11 @@ impl StatementPlan {
             },
             settings: self.settings.clone(),
             zone: (self.zone != UTC).then(|| self.zone.clone()),
-            expressions: (self.query.is_some() && self.rules != Rules::Legacy).then_some(1),
+            expressions: self.query.as_ref().and(match self.rules {
+                Rules::Legacy => None,
+                Rules::Ksqldb | Rules::Standard => Some(1),
+                Rules::Postgresql => Some(2),
+            }),
             source: self.source.clone().map(StoredSource::from),
             query: self.query.clone(),
             schemas,
@@ -101,10 +105,15 @@ impl StatementPlan {
         let stored: StoredPlan = decode(json)?;
         let StoredSchemas { subjects, schemas } = stored.schemas.unwrap_or_default();
         let schemas = schemas.into_iter().map(|schema| Ok((schema.id, schema.try_into()?)));
-        let is_legacy = stored.query.is_some() && stored.expressions.is_none();
+        let rules = match stored.expressions {
+            None if stored.query.is_some() => Rules::Legacy,
+            None | Some(1) => Rules::Ksqldb,
+            Some(2) => Rules::Postgresql,
+            Some(other) => return Err(format!("its expressions have the unknown version {other}")),
+        };
         let mut plan = Self {
             version,
-            rules: if is_legacy { Rules::Legacy } else { Rules::Ksqldb },
+            rules,
             settings: stored.settings,
             zone: stored.zone.unwrap_or_else(|| UTC.to_owned()),
             source: stored.source.map(Into::into),

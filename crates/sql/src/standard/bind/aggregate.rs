@@ -4,7 +4,6 @@ use super::scope::{Scope, check_scalar};
 use super::{Binder, Computed, one_time_only};
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
-use crate::rules::Rules;
 use crate::standard::STANDARD_AGGREGATES;
 use crate::standard::expressions::{columns_of, integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
@@ -148,7 +147,7 @@ impl Binder<'_> {
         };
         let planner = self.graph.planner;
         let takes_distinct = values.len() == 1 && STANDARD_AGGREGATES.contains(&name)
-            || planner.rules == Rules::Standard && matches!(name, "ARRAY_AGG" | "STRING_AGG");
+            || planner.rules.is_standard() && matches!(name, "ARRAY_AGG" | "STRING_AGG");
         if call.is_distinct && !takes_distinct {
             let hint = "DISTINCT applies to one expression in COUNT, SUM, AVG, MIN or MAX.";
             return unsupported(call.location, &text, hint);

@@ -27,7 +27,6 @@ use super::{error_at, with_location};
 use crate::error::Result;
 use crate::parser::syntax::{Expr, Location, Query};
 use crate::planner::check_not_interval;
-use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
 use nested::BoundSubquery;
@@ -227,7 +226,7 @@ impl Binder<'_> {
     fn check_condition(&self, condition: &Expr, clause: &str, location: Location) -> Result<()> {
         let message = match self.graph.type_of(condition) {
             Ok(Some(SqlType::Boolean)) => return Ok(()),
-            Ok(None) if self.graph.planner.rules == Rules::Standard => return Ok(()),
+            Ok(None) if self.graph.planner.rules.is_standard() => return Ok(()),
             Ok(_) => format!(
                 "{clause} needs a BOOLEAN condition, but got {}.",
                 self.graph.text(condition)

@@ -6,8 +6,10 @@ use super::analytic::WINDOW_FUNCTIONS;
 use super::items::Item;
 use super::{Binder, one_time_only};
 use crate::error::{Error, Result, SqlState, refuse};
+use crate::parser::syntax::CONCATENATION;
 use crate::parser::syntax::{AggregateExpr, Comparison, Expr, Location, SubqueryKind};
 use crate::parser::{COPIED_TERMS_MAX, Names};
+use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{find, integer, is_same, replace_columns};
 use crate::standard::graph::ColumnId;
@@ -178,6 +180,13 @@ impl Binder<'_> {
                     }
                 }
                 Err(scope.unresolved(source.as_deref(), name, *location))
+            }
+            // A stored view may select one notation and group by the other.
+            Expr::Call(name, arguments)
+                if name == CONCATENATION && self.graph.planner.rules != Rules::Postgresql =>
+            {
+                let call = Expr::Call("CONCAT".to_owned(), arguments.clone());
+                ensure_stack(|| self.resolve(&call, scope)).map(Some)
             }
             Expr::Call(name, arguments) if functions.is_aggregate(name) => {
                 let arguments =

@@ -166,7 +166,7 @@ impl Call {
     }
 
     fn needs_all_values(&self) -> bool {
-        self.rules == Rules::Standard
+        self.rules.is_standard()
             && (self.must_recompute
                 || !self.order.is_empty()
                 || self.fold.group_function().is_some())
@@ -183,7 +183,7 @@ impl Call {
             Function::Extreme { is_max } => {
                 States::boxed(self, Extreme { is_max, collation: self.rules.collation() })
             }
-            Function::DecimalSum if self.rules == Rules::Standard => {
+            Function::DecimalSum if self.rules.is_standard() => {
                 States::boxed(self, DecimalSum::new(result))
             }
             Function::Other if self.needs_all_values() => States::boxed(
