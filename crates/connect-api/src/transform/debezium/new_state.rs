@@ -121,6 +121,8 @@ struct NewState {
     tombstones: Tombstones,
     /// The topic and key of the last record, if it was a delete event.
     last_deleted: Mutex<Option<(String, Value)>>,
+    /// The schemas of the last row, of its event, and of the extended row.
+    last_schemas: Mutex<Option<[Arc<Schema>; 3]>>,
     fields: Vec<AddedField>,
     headers: Vec<AddedField>,
     topic_field: Option<String>,
@@ -165,6 +167,7 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
         },
         tombstones,
         last_deleted: Mutex::default(),
+        last_schemas: Mutex::default(),
         fields: added("add.fields"),
         headers: added("add.headers"),
         topic_field: settings
@@ -197,24 +200,38 @@ impl NewState {
             Some((added.name.clone(), schema, value))
         };
         more.extend(self.fields.iter().filter_map(added));
-        if more.is_empty() {
-            let schema = Some(Arc::clone(&row.schema));
-            return SchemaAndValue { schema, value: Value::Struct(row.clone()) };
-        }
-        let mut schema = Schema { optional: false, ..(*row.schema).clone() };
+        let schema = self.extended_schema(row, event, &more);
         // As in Debezium, adding fields other than `__deleted` does not replace nulls.
         let replace_null = self.replace_null && self.deletion == Deletion::Row;
         let mut values: Vec<Value> = row
             .fields()
             .map(|(field, value)| field_value(&field.schema, value, replace_null))
             .collect();
-        for (name, own, value) in more {
-            schema.fields.push(Field::new(name, own));
-            values.push(value);
-        }
-        let schema = Arc::new(schema);
+        values.extend(more.into_iter().map(|(_, _, value)| value));
         let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         SchemaAndValue { schema: Some(schema), value }
+    }
+
+    /// Returns the schema of an extended row, which is required as in Debezium. Consecutive rows
+    /// share it, so that converters and sinks find it in their caches.
+    fn extended_schema(
+        &self,
+        row: &Struct,
+        event: &Struct,
+        more: &[(String, Schema, Value)],
+    ) -> Arc<Schema> {
+        let mut last = self.last_schemas.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some([of_row, of_event, extended]) = &*last
+            && Arc::ptr_eq(of_row, &row.schema)
+            && Arc::ptr_eq(of_event, &event.schema)
+        {
+            return Arc::clone(extended);
+        }
+        let mut schema = Schema { optional: false, ..(*row.schema).clone() };
+        schema.fields.extend(more.iter().map(|(name, own, _)| Field::new(name, own.clone())));
+        let schema = Arc::new(schema);
+        *last = Some([&row.schema, &event.schema, &schema].map(Arc::clone));
+        schema
     }
 }
 
@@ -316,6 +333,17 @@ mod tests {
         let routed =
             routed.apply(record("c", None, Some(["1", "a"]))).expect("the transform succeeds");
         assert_eq!(routed.expect("a record").topic, "a");
+    }
+
+    #[test]
+    fn rows_share_a_required_schema_also_without_added_fields() {
+        let transform = create(CLASS, &[]).expect("valid");
+        let event = record("c", None, Some(["1", "a"]));
+        let [first, second] = [event.clone(), event].map(|event| {
+            let row = transform.apply(event).expect("the transform succeeds").expect("a record");
+            row.value.schema.expect("a schema")
+        });
+        assert!(!first.optional && Arc::ptr_eq(&first, &second));
     }
 
     #[test]
