@@ -11,7 +11,7 @@ use std::time::Duration;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{REDEFINED, former_key_reason};
+use ottla_connect_api::removal::is_superseded_key;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
@@ -257,7 +257,7 @@ impl ClickHouseTask {
             let (format, row) = match &record.value.value {
                 Value::Null => continue,
                 // The delete could replace the row that remains under the key's current encoding.
-                _ if former_key_reason(record).is_some_and(|reason| reason != REDEFINED) => {
+                _ if is_superseded_key(record) => {
                     continue;
                 }
                 Value::String(text) => {

@@ -9,11 +9,27 @@ use crate::record::{ConnectRecord, Header};
 
 /// The header of a delete that removes a key's former name, type, schema or columns from the topic.
 pub const FORMER_KEY_HEADER: &str = "__ottla.former.key";
-/// The header's value if a key column has a new name. The delete can overtake or follow the row's
-/// current records, which may be in another partition.
+/// The header's value if a key column has a new name.
 pub const RENAMED: &str = "renamed";
-/// The header's value if the key has other columns. The row gets no other delete if it is gone.
+/// The header's value if the row remains under a key with other columns.
+pub const REKEYED: &str = "rekeyed";
+/// The header's value if the table has lost a column of the key. The row gets no other delete if it
+/// is gone.
 pub const REDEFINED: &str = "redefined";
+/// The header's value if the table has another key, and no row with this key's values.
+pub const REMOVED: &str = "removed";
+
+/// Returns true for the delete of a key that only its column names tell from a remaining row's key.
+/// The delete can follow that row's records, which may be in another partition.
+pub fn has_former_names(record: &ConnectRecord) -> bool {
+    matches!(former_key_reason(record), Some(RENAMED | REKEYED))
+}
+
+/// Returns true for the delete of a former key that a sink must skip if it identifies rows by their
+/// values, because the row remains or gets an ordinary delete too.
+pub fn is_superseded_key(record: &ConnectRecord) -> bool {
+    former_key_reason(record).is_some_and(|reason| ![REDEFINED, REMOVED].contains(&reason))
+}
 
 /// Returns the value of a record's [`FORMER_KEY_HEADER`], if it has that header.
 pub fn former_key_reason(record: &ConnectRecord) -> Option<&str> {

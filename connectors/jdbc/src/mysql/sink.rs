@@ -220,7 +220,8 @@ impl MySql {
                 return WriteError::collision(
                     &run.table,
                     "both keys are equal in the column's collation, or both rows in a unique index",
-                    "give the key a binary collation, or drop the other unique index",
+                    "give the table the record key's columns as its primary key, with a binary \
+                     collation, or drop the other unique index",
                 );
             }
             let action = format!("cannot write to {}", quotes.table(&run.table));

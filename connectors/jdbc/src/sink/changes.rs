@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{REDEFINED, former_key_reason};
+use ottla_connect_api::removal::is_superseded_key;
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::routing::{Sharing, TopicRouting};
 
@@ -90,7 +90,7 @@ impl Routes {
     ) -> Result<Option<Change<'a>>, WriteError> {
         let original = &batch.records[index];
         // A table has one row for all encodings of a key, and a delete could cascade.
-        if former_key_reason(original).is_some_and(|reason| reason != REDEFINED) {
+        if is_superseded_key(original) {
             return Ok(None);
         }
         let position = &batch.positions[index];

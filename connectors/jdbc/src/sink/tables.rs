@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::former_key_reason;
+use ottla_connect_api::removal::{REDEFINED, former_key_reason};
 
 use super::changes::{Change, Operation};
 use super::config::SinkConfig;
@@ -113,7 +113,9 @@ impl TableCache {
             omit_undeclared(table, &existing, &mut columns);
         }
         // The row may already have arrived under its new key, from another partition.
-        if is_former_key && (lacks_key(&existing, &columns) || has_other_key(&existing, &columns)) {
+        let may_remain =
+            former_key_reason(record) == Some(REDEFINED) && has_other_key(&existing, &columns);
+        if may_remain || is_former_key && lacks_key(&existing, &columns) {
             self.existing.insert(table.clone(), existing);
             return Ok(None);
         }
@@ -145,7 +147,7 @@ impl TableCache {
         // Two names may have matched one existing column.
         check_names::<D>(table, &columns)?;
         let columns = Arc::new(columns);
-        if has_row || !self.row_columns.contains_key(table) {
+        if !is_former_key && (has_row || !self.row_columns.contains_key(table)) {
             self.row_columns.insert(table.clone(), Arc::clone(&columns));
         }
         let schemas = [record.key.schema.clone(), record.value.schema.clone()];

@@ -2,7 +2,7 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{RENAMED, former_key_reason};
+use ottla_connect_api::removal::has_former_names;
 
 use super::config::{Name, TopicConfig};
 use super::documents::{document, unavailable_fields};
@@ -95,7 +95,7 @@ pub fn writes(
     let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &documents);
     let namespace = (name(&config.database)?, name(&config.collection)?);
     // The former key could become the key of a row that remains.
-    if config.chain.renames_key_fields() && former_key_reason(record) == Some(RENAMED) {
+    if config.chain.renames_key_fields() && has_former_names(record) {
         return Ok((namespace, Vec::new()));
     }
     if config.has_events {

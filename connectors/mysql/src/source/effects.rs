@@ -18,48 +18,19 @@ pub enum Effect {
     /// Any row may be removed, added or changed.
     Replaced,
     /// The rows remain, and events have new values under these column names.
-    Altered(Vec<(String, ColumnChange)>),
-}
-
-/// The reason why a column has new values.
-#[derive(Debug, PartialEq, Eq)]
-pub enum ColumnChange {
-    /// They are the values of the column with this former name.
-    Renamed(String),
-    /// They are new, or may have any other value or representation.
-    Rewritten,
-}
-
-/// A change to the record keys of a table's rows, from the mildest to the most severe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum KeyChange {
-    /// Every key stays the same.
-    Kept,
-    /// The same columns may have new names, values or types.
-    Rewritten,
-    /// The key has other columns, so an old key does not show which new key replaces it.
-    Redefined,
+    Altered(Vec<String>),
 }
 
 impl Effect {
-    /// Returns the change to the column with this new name.
-    pub fn on_column(&self, column: &str) -> Option<&ColumnChange> {
-        let Effect::Altered(changes) = self else { return None };
-        changes.iter().find(|(name, _)| name == column).map(|(_, change)| change)
+    /// Returns true if events have new values under this column name.
+    pub fn changes(&self, column: &str) -> bool {
+        matches!(self, Effect::Altered(columns) if columns.iter().any(|name| name == column))
     }
 
-    /// Returns the change to the key, given its columns before and after the statement.
-    pub fn on_key(&self, old: &[&str], new: &[&str]) -> KeyChange {
-        if old.len() != new.len() {
-            return KeyChange::Redefined;
-        }
-        let changes = old.iter().zip(new).map(|(old, new)| match self.on_column(new) {
-            None if old == new => KeyChange::Kept,
-            Some(ColumnChange::Renamed(former)) if is_same(former, old) => KeyChange::Rewritten,
-            Some(ColumnChange::Rewritten) if old == new => KeyChange::Rewritten,
-            _ => KeyChange::Redefined,
-        });
-        changes.max().unwrap_or(KeyChange::Kept)
+    /// Returns true if every record key stays the same, given the key's columns before and after the
+    /// statement.
+    pub fn keeps_key(&self, old: &[&str], new: &[&str]) -> bool {
+        old == new && !new.iter().any(|column| self.changes(column))
     }
 }
 
@@ -125,11 +96,6 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
     let coerces = has(|clause| matches!(clause, Clause::Coercion { .. }));
     let old = catalog.table(name).cloned().unwrap_or_default();
     let former_columns = catalog.lineage(name).former_columns;
-    // A copy has other values under a name that another column has given up.
-    let renamed = |from: &str, to: &str| match old.column(to) {
-        Some(other) if !other.is(from) => ColumnChange::Rewritten,
-        _ => ColumnChange::Renamed(from.to_owned()),
-    };
     let mut changed = Vec::new();
     for clause in clauses {
         match clause {
@@ -143,10 +109,10 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
                     || old.column(&column.name).is_some()
                     || former_columns.iter().any(|former| column.is(former)) =>
             {
-                changed.push((column.name.clone(), ColumnChange::Rewritten));
+                changed.push(column.name.clone());
             }
             Clause::Rename { name, to } if name != to => {
-                changed.push((to.clone(), renamed(name, to)));
+                changed.push(to.clone());
             }
             Clause::Change { name, declared: declared @ DeclaredColumn { column, .. }, .. } => {
                 let Some(old) = old.column(name) else { continue };
@@ -154,16 +120,13 @@ fn of_clauses(name: &TableName, clauses: &[Clause], catalog: &Catalog) -> Effect
                 let is_kept = !declared.is_generated
                     && keeps_values(old, column, coerces)
                     && charset.is_none_or(|charset| keeps_text(old, charset, coerces));
-                let change = match (is_kept, old.name == column.name) {
-                    (true, true) => continue,
-                    (true, false) => renamed(name, &column.name),
-                    (false, _) => ColumnChange::Rewritten,
-                };
-                changed.push((column.name.clone(), change));
+                if !is_kept || old.name != column.name {
+                    changed.push(column.name.clone());
+                }
             }
             Clause::Charset { name, converts: true } => {
                 let lossy = old.columns.iter().filter(|old| !keeps_text(old, name, coerces));
-                changed.extend(lossy.map(|column| (column.name.clone(), ColumnChange::Rewritten)));
+                changed.extend(lossy.map(|column| column.name.clone()));
             }
             _ => {}
         }
@@ -252,7 +215,7 @@ mod tests {
     fn effects(statements: &str, coerces: bool) -> String {
         let last = last_effects(statements, coerces);
         let describe = |(name, effect): (TableName, Effect)| match effect {
-            Effect::Altered(columns) => columns.into_iter().map(|(name, _)| name).collect(),
+            Effect::Altered(columns) => columns.concat(),
             effect => format!("{} {effect:?}", name.table),
         };
         last.into_iter().map(describe).collect::<Vec<_>>().join(", ")
@@ -284,23 +247,22 @@ mod tests {
     }
 
     #[test]
-    fn renamed_and_rewritten_keys_are_not_redefined() {
-        use KeyChange::{Kept, Redefined, Rewritten};
+    fn only_an_untouched_key_is_kept() {
         for (clauses, old, new, expected) in [
-            ("RENAME COLUMN ID TO k", "id", "k", Rewritten),
-            ("RENAME COLUMN a TO k", "id", "id", Kept),
-            ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", Rewritten),
-            ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", Rewritten),
-            ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", Rewritten),
-            ("CHANGE id k CHAR(9)", "id", "k", Redefined),
-            ("RENAME COLUMN id TO a, RENAME COLUMN a TO id", "id a", "a id", Redefined),
-            ("RENAME COLUMN a TO k, DROP PRIMARY KEY, ADD PRIMARY KEY (k)", "id", "k", Redefined),
-            ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)", "id", "id a", Redefined),
-            ("MODIFY c DATETIME(6)", "c", "c", Rewritten),
+            ("RENAME COLUMN ID TO k", "id", "k", false),
+            ("RENAME COLUMN a TO k", "id", "id", true),
+            ("CHANGE id k BIGINT, MODIFY b DECIMAL(6, 1)", "id a", "k a", false),
+            ("MODIFY id BIGINT AUTO_INCREMENT", "id a", "id a", false),
+            ("MODIFY id BIGINT AUTO_INCREMENT, MODIFY a CHAR(9)", "id a", "id a", false),
+            ("CHANGE id k CHAR(9)", "id", "k", false),
+            ("RENAME COLUMN id TO a, RENAME COLUMN a TO id", "id a", "a id", false),
+            ("RENAME COLUMN a TO k, DROP PRIMARY KEY, ADD PRIMARY KEY (k)", "id", "k", false),
+            ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)", "id", "id a", false),
+            ("MODIFY c DATETIME(6)", "c", "c", false),
         ] {
             let effects = last_effects(&format!("ALTER TABLE t {clauses}"), false);
             let [old, new] = [old, new].map(|key| key.split(' ').collect::<Vec<_>>());
-            assert_eq!(effects[0].1.on_key(&old, &new), expected, "{clauses}");
+            assert_eq!(effects[0].1.keeps_key(&old, &new), expected, "{clauses}");
         }
     }
 

@@ -14,7 +14,7 @@ use super::catalog::to_sql;
 use super::config::SourceConfig;
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
-use super::effects::{self, Effect, KeyChange};
+use super::effects::{self, Effect};
 use super::events::{Source, Table};
 use super::reader::Reader;
 use super::{chunks, server};
@@ -76,21 +76,13 @@ impl Reader {
         let is_readable = self.catalog.table(&name).is_some_and(|table| chunks::can_order(table));
         let former = former.filter(|_| is_readable);
         let old_key = former.as_ref().map(|table| table.events.key_columns());
-        let key_change = old_key.as_ref().map(|old_key| effect.on_key(old_key, &new_key));
+        let has_new_keys = old_key.is_some_and(|old_key| !effect.keeps_key(&old_key, &new_key));
         let mut columns = current.iter().flat_map(|table| &table.columns);
-        let refresh = match (&effect, key_change) {
-            // The deletes must precede the rows, so there are none unless rows can follow.
-            (_, Some(KeyChange::Redefined)) => {
-                if let (Some(former), Some(_)) = (&former, &current)
-                    && !former.events.key_columns().is_empty()
-                {
-                    self.add_removal(former, Scope::All, source);
-                }
-                Refresh::Add
-            }
-            (Effect::Replaced, _) | (_, Some(KeyChange::Rewritten)) => Refresh::Replace,
-            (Effect::Reduced, _) if self.config.cdc.derives_deletes => Refresh::Replace,
-            _ if columns.any(|column| effect.on_column(&column.name).is_some()) => Refresh::Add,
+        let refresh = match effect {
+            _ if has_new_keys => Refresh::Replace,
+            Effect::Replaced => Refresh::Replace,
+            Effect::Reduced if self.config.cdc.derives_deletes => Refresh::Replace,
+            _ if columns.any(|column| effect.changes(&column.name)) => Refresh::Add,
             _ => return,
         };
         self.signals.refresh(&name.to_string(), refresh, None);

@@ -7,7 +7,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter, TopicHeader};
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::{ConnectRecord, Header};
-use ottla_connect_api::removal::{RENAMED, former_key_reason};
+use ottla_connect_api::removal::has_former_names;
 use ottla_connect_api::transform::{self, Found, Predicate, PredicatePlugin, Transform};
 
 use super::Context;
@@ -116,7 +116,7 @@ impl Stages {
                 continue;
             }
             // The former key could become the key of a row that remains.
-            if step.can_merge_key_names && former_key_reason(&record) == Some(RENAMED) {
+            if step.can_merge_key_names && has_former_names(&record) {
                 return Ok(None);
             }
             let attempt = || step.transform.apply(record.clone());

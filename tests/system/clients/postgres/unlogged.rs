@@ -307,8 +307,8 @@ fn a_topic_follows_a_key_that_is_renamed_and_renamed_back() {
 }
 
 #[test]
-fn copies_apply_the_delete_of_a_redefined_key_only_if_they_still_have_that_key() {
-    const TABLES: [&str; 3] = ["reused", "recreated", "rekeyed"];
+fn copies_of_a_table_with_another_key_lose_only_the_rows_that_are_gone() {
+    const TABLES: [&str; 4] = ["reused", "recreated", "rekeyed", "reduced"];
     let Some(database) = Database::start() else { return };
     let topics = TABLES.map(|table| format!("srv.public.{table}"));
     let pipeline =
@@ -340,9 +340,14 @@ fn copies_apply_the_delete_of_a_redefined_key_only_if_they_still_have_that_key()
         ALTER TABLE other_child ADD FOREIGN KEY (k) REFERENCES rekeyed ON DELETE CASCADE"
     ));
     let recreate = "DROP TABLE recreated; CREATE TABLE recreated (code text PRIMARY KEY)";
-    pipeline.sql(&format!("{reuse}; {rekey}; {recreate}"));
+    copy("ALTER TABLE reduced DROP CONSTRAINT reduced_pkey, ADD PRIMARY KEY (id, n)");
+    let reduce = "DROP TABLE reduced; CREATE TABLE reduced (id int, n int, PRIMARY KEY (id, n));
+        INSERT INTO reduced VALUES (1, 0)";
+    pipeline.sql(&format!("{reuse}; {rekey}; {recreate}; {reduce}"));
+    let reasons = |all: &[ConsumerRecord]| ["rekeyed", "removed"].map(|one| former_keys(all, one));
+    pipeline.platform.read(&topics[3], |all| reasons(all) == [1, 1]);
     for topic in [&topics[0], &topics[2]] {
-        pipeline.platform.read(topic, |all| former_keys(all, "redefined") == 2);
+        pipeline.platform.read(topic, |all| former_keys(all, "renamed") == 2);
     }
     pipeline.sql("UPDATE rekeyed SET n = 1");
     pipeline.sql("UPDATE reused SET n = 1");
@@ -606,7 +611,7 @@ fn excluded_tables_and_columns_stay_hidden_in_renamed_and_rebuilt_tables() {
 }
 
 #[test]
-fn old_keys_are_deleted_before_their_rows_and_live_rows_never() {
+fn old_keys_are_deleted_after_the_snapshot_and_live_rows_never() {
     let Some(database) = Database::start() else { return };
     let pipeline = Pipeline::start(
         database,
@@ -627,7 +632,7 @@ fn old_keys_are_deleted_before_their_rows_and_live_rows_never() {
         record.value_str().is_some_and(|text| text.contains(r#""op":"r""#))
     };
     let are_rows: Vec<bool> = rows(8).iter().map(is_row).collect();
-    assert_eq!(are_rows, [true, true, false, false, true, false, false, true]);
+    assert_eq!(are_rows, [true, true, false, false, true, true, false, false]);
 
     // Some of these tables appear while the connector reads the catalogs.
     pipeline.sql(

@@ -96,7 +96,7 @@ impl Template {
         if fields.is_empty() {
             return members(key).into_iter().map(owned).collect();
         }
-        let row = member(&stored.value.value, "after").unwrap_or(&stored.value.value);
+        let row = row_of(stored);
         let find = |field: &Field| {
             let name = field.name.as_str();
             let is_whole_key = fields.len() == 1 && members(key).is_empty();
@@ -262,6 +262,11 @@ pub fn member<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
         Value::Struct(row) => row.get(name),
         _ => value.entry(name),
     }
+}
+
+/// Returns the row of a change event, or the value of a flattened one.
+pub fn row_of(stored: &ConnectRecord) -> &Value {
+    member(&stored.value.value, "after").unwrap_or(&stored.value.value)
 }
 
 fn member_mut<'a>(value: &'a mut Value, name: &str) -> Option<&'a mut Value> {

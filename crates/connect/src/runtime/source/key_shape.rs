@@ -1,7 +1,7 @@
 //! Tells how a key of a topic differs from the table's current key. Performs no I/O.
 
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
-use ottla_connect_api::removal::{REDEFINED, RENAMED};
+use ottla_connect_api::removal::{REDEFINED, REKEYED, RENAMED};
 
 use super::delete_events::members;
 
@@ -15,6 +15,8 @@ pub enum Encoding {
     Retyped,
     /// A column has another name.
     Renamed,
+    /// They are other columns, which the table still has. Their values show whether the row remains.
+    Rekeyed,
     /// They are other columns, so the key does not show which current key replaces it.
     Redefined,
 }
@@ -26,6 +28,7 @@ impl Encoding {
             Encoding::Current => "schema",
             Encoding::Retyped => "retyped",
             Encoding::Renamed => RENAMED,
+            Encoding::Rekeyed => REKEYED,
             Encoding::Redefined => REDEFINED,
         }
     }

@@ -6,12 +6,14 @@
 //! support, a removal spans several transactions, so that its size cannot make one time out.
 //!
 //! A delete has the key bytes that the topic has, so that compaction removes the row. A mark already
-//! deletes the keys that have other columns, because nothing shows which new keys replace them. Keys
-//! that only have other names or types remain until their rows have [new versions](versions).
+//! deletes the keys whose columns the table has lost, because nothing shows which new keys replace
+//! them. Other keys remain until their rows have [new versions](versions), or are known to be
+//! [gone](former_keys).
 
+mod former_keys;
 mod versions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,13 +28,14 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{FORMER_KEY_HEADER, Removal, Scope};
+use ottla_connect_api::removal::{FORMER_KEY_HEADER, REMOVED, RENAMED, Removal, Scope};
 use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
 
+use self::former_keys::FormerKeys;
 use self::versions::{Outcome, Stale, State, Version};
-use super::delete_events::{Filler, KeyValues, Template, member, tombstone};
+use super::delete_events::{Filler, KeyValues, Template, member, row_of, tombstone};
 use super::key_shape::{Encoding, KeyShape};
 use super::live_rows::{LiveRows, StoredKey, key_hash, row_hash};
 use super::ownership::{Ownership, Samples, Verdict, Writers};
@@ -82,6 +85,7 @@ struct Plan {
     /// A current key after the transforms, and its shape as a consumer sees it.
     sample_key: SchemaAndValue,
     shape: Option<KeyShape>,
+    former_keys: FormerKeys,
     /// Reasons why some rows get no delete.
     gaps: Vec<&'static str>,
 }
@@ -92,6 +96,8 @@ struct Row {
     key_schema: Option<Bytes>,
     /// Whether the key has a column that the table has dropped or renamed.
     has_former_column: bool,
+    /// The row's hash in [`FormerKeys`], if the table has another key.
+    former_key: Option<u64>,
 }
 
 enum Event {
@@ -139,6 +145,8 @@ const REJECTED: &str = "the converter rejects delete events for a dropped table;
 const MOVED: &str = "some rows have moved to another partition with a new type or schema of their \
     key, so compaction keeps their earlier records, which new consumers may apply; hint: let the \
     consumers catch up, recreate the topic, and restart the connector once with snapshot.mode=always";
+const INCOMPARABLE: &str = "the table has another key, and the records do not show which rows of \
+    the former key remain; hint: compare the copies with the table";
 const SCATTERED: &str = "the transforms choose the topic by a row's values";
 
 impl SourceRunner {
@@ -242,6 +250,7 @@ impl SourceRunner {
             is_schema_rejected: false,
             sample_key: SchemaAndValue::NULL,
             shape: None,
+            former_keys: FormerKeys::default(),
             gaps: Vec::new(),
         };
         let request = &plan.request;
@@ -400,13 +409,19 @@ impl SourceRunner {
                 return Ok(());
             };
             next_hash = rows.next_hash();
+            let outcomes: Vec<_> = rows.into_rows().map(Outcome::of).collect();
+            let all_stale = outcomes.iter().flat_map(|outcome| &outcome.stale);
+            let former_keys = all_stale.filter_map(|stale| stale.row.former_key).collect();
+            let gone = self.gone_rows(plan, reader, &span, former_keys, task).await?;
             let mut deliveries = Vec::new();
-            for Outcome { stale, refreshed } in rows.into_rows().map(Outcome::of) {
+            for Outcome { stale, refreshed } in outcomes {
                 if !refreshed.is_empty() {
                     has_replaced_keys |= !stale.is_empty();
                     continue;
                 }
-                for stale in stale {
+                for mut stale in stale {
+                    stale.is_superseded |= stale.encoding == Encoding::Rekeyed
+                        && stale.row.former_key.is_none_or(|hash| !gone.contains(&hash));
                     // A sink may convert this key to the key of any row.
                     repeats_all |= stale.encoding == Encoding::Retyped
                         && plan.request.scope == Scope::Unrefreshed;
@@ -422,6 +437,36 @@ impl SourceRunner {
         }
         tracing::info!(task = %self.id, topic = plan.topic, rows = count, "deletes derived from the topic");
         Ok(())
+    }
+
+    /// Returns those of the [`FormerKeys`] that no refreshed row has.
+    async fn gone_rows(
+        &mut self,
+        plan: &mut Plan,
+        reader: &mut TopicReader,
+        span: &Span<'_>,
+        mut gone: HashSet<u64>,
+        task: &mut dyn SourceTask,
+    ) -> Result<HashSet<u64>, Failure> {
+        if gone.is_empty() {
+            return Ok(gone);
+        }
+        let policy = ErrorPolicy::new(&Properties::new());
+        reader.seek(span.mark, span.end).await?;
+        while let Some(records) = reader.next().await? {
+            for record in records {
+                let stored = self.stages.to_record(&policy, &record, &mut |_| {}).await;
+                let is_compared = stored.ok().flatten().is_some_and(|stored| {
+                    plan.event(&stored, None, task).is_none()
+                        || plan.former_keys.remove_from(&mut gone, row_of(&stored))
+                });
+                if !is_compared {
+                    plan.add_gap(INCOMPARABLE);
+                    return Ok(HashSet::new());
+                }
+            }
+        }
+        Ok(gone)
     }
 
     /// Deletes the old keys of refreshed rows, and follows each delete with the row's latest record.
@@ -534,9 +579,16 @@ impl SourceRunner {
         partitions: i32,
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
         let Stale { key, hash, encoding, is_superseded, row } = stale;
-        let Row { mut event, key_schema, has_former_column } = row;
+        let Row { mut event, key_schema, has_former_column, .. } = row;
+        let is_rekeyed = encoding == Encoding::Rekeyed;
+        let reason = match row_partition {
+            // A current key has the same values, as after a rename.
+            Some(_) if is_rekeyed => RENAMED,
+            None if is_rekeyed && !is_superseded => REMOVED,
+            _ => encoding.header_value(),
+        };
         let mut is_former_key =
-            is_superseded || has_former_column || encoding == Encoding::Redefined;
+            is_superseded || has_former_column || is_rekeyed || encoding == Encoding::Redefined;
         let mut records = Vec::new();
         if encoding == Encoding::Renamed {
             let current = std::mem::replace(&mut event, Event::Derived(KeyValues::new(), None));
@@ -549,7 +601,7 @@ impl SourceRunner {
         }
         for mut record in self.convert_delete(plan, event, hash).await? {
             let current = record.key.replace(key.bytes.clone()).filter(|own| *own != key.bytes);
-            record.partition = if encoding == Encoding::Renamed {
+            record.partition = if is_rekeyed || encoding == Encoding::Renamed {
                 Some(key.partition)
             } else {
                 // A sink may take the key for the current key, so the row's next record must follow.
@@ -566,7 +618,7 @@ impl SourceRunner {
                 headers.push(RecordHeader { key: KEY_SCHEMA_HEADER.into(), value });
             }
             if is_former_key {
-                let value = Some(Bytes::from_static(encoding.header_value().as_bytes()));
+                let value = Some(Bytes::from_static(reason.as_bytes()));
                 headers.push(RecordHeader { key: FORMER_KEY_HEADER.into(), value });
             }
             records.push(record);
@@ -691,7 +743,15 @@ impl Plan {
                 let key_schema = header.and_then(|header| header.value.as_deref());
                 let key_schema = key_schema.map(Bytes::copy_from_slice);
                 let has_former_column = own.names().any(|name| self.is_former_column(name));
-                Some(State::Old(Row { event, key_schema, has_former_column }))
+                let mut former_key = None;
+                if encoding == Encoding::Rekeyed {
+                    let columns = own.names().map(str::to_owned).collect();
+                    former_key = self.former_keys.add(columns, row_of(stored));
+                    if former_key.is_none() {
+                        self.add_gap(INCOMPARABLE);
+                    }
+                }
+                Some(State::Old(Row { event, key_schema, has_former_column, former_key }))
             }
             None if is_delete && is_outdated => Some(State::Deleted),
             None if !is_delete && is_refreshed => Some(State::Foreign),
@@ -710,10 +770,16 @@ impl Plan {
 
     /// Compares the key of a stored record with the current key, if that is known.
     fn encoding(&self, key: &KeyShape, stored: &ConnectRecord) -> Option<Encoding> {
-        let row = member(&stored.value.value, "after").unwrap_or(&stored.value.value);
-        let is_rename =
-            |old: &str, new: &str| self.is_former_column(old) && member(row, new).is_none();
-        Some(key.encoding(self.shape.as_ref()?, is_rename))
+        let is_rename = |old: &str, new: &str| {
+            self.is_former_column(old) && member(row_of(stored), new).is_none()
+        };
+        let has_columns = |table: &Template| {
+            key.names().next().is_some() && key.names().all(|name| table.has_column(name))
+        };
+        Some(match key.encoding(self.shape.as_ref()?, is_rename) {
+            Encoding::Redefined if self.template().is_some_and(has_columns) => Encoding::Rekeyed,
+            other => other,
+        })
     }
 
     /// Returns true if the table is known to have no column with this name.
