@@ -17,7 +17,7 @@ mod moments;
 mod numbers;
 mod overloads;
 mod pattern_cache;
-mod postgresql;
+pub(crate) mod postgresql;
 mod ranked;
 #[cfg(test)]
 mod regex_tests;
@@ -26,6 +26,7 @@ pub mod signature;
 mod strings;
 mod template;
 mod text;
+pub mod time_series;
 mod times;
 mod urls;
 mod whole_group;
@@ -43,6 +44,7 @@ use crate::parser::syntax::CONCATENATION;
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
+use arguments::decimal_arg;
 pub use arguments::{array_arg, double_arg, integer_arg, string_arg};
 pub use calendar::{CLOCK_FUNCTIONS, clock_value};
 pub use constants::check_constant;
@@ -175,7 +177,7 @@ impl FunctionRegistry {
         }
         functions.table.insert("UNNEST".to_owned(), functions.table["EXPLODE"].clone());
         functions.variants = vec![
-            (Rules::Postgresql, Arc::new(Self::postgresql_variants())),
+            (Rules::Postgresql, Arc::new(functions.postgresql_variants())),
             (Rules::Legacy, Arc::new(Self::legacy_variants())),
             (Rules::Standard, Arc::new(Self::standard_variants())),
         ];
@@ -201,9 +203,10 @@ impl FunctionRegistry {
         functions
     }
 
-    fn postgresql_variants() -> Self {
+    fn postgresql_variants(&self) -> Self {
         let mut functions = Self::standard_variants();
-        postgresql::register(&mut functions);
+        postgresql::register(&mut functions, self);
+        time_series::register(&mut functions);
         functions
     }
 
@@ -303,12 +306,24 @@ impl FunctionRegistry {
     /// Returns the names of all functions.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let names = self.scalar.keys().chain(self.table.keys()).chain(self.aggregate.keys());
-        names.map(String::as_str).chain(HIGHER_ORDER_FUNCTIONS)
+        let variants = self.layers(Rules::Postgresql).flat_map(|layer| layer.scalar.keys());
+        let own = variants.filter(|name| self.postgresql_only(name).is_some());
+        names.chain(own).map(String::as_str).chain(HIGHER_ORDER_FUNCTIONS)
+    }
+
+    /// Returns the overloads of a function that only PostgreSQL's language has.
+    fn postgresql_only(&self, name: &str) -> Option<&Vec<Overload>> {
+        let is_internal = [SINGLE_VALUE, time_series::TIME_SERIES].contains(&name);
+        if is_internal || self.scalar.contains_key(name) {
+            return None;
+        }
+        self.layers(Rules::Postgresql).find_map(|layer| layer.scalar.get(name))
     }
 
     /// Returns true if a function with this name exists.
     pub fn is_known(&self, name: &str) -> bool {
         self.scalar.contains_key(name)
+            || self.postgresql_only(name).is_some()
             || self.is_aggregate(name)
             || self.is_table_function(name)
             || HIGHER_ORDER_FUNCTIONS.contains(&name)
@@ -324,7 +339,8 @@ impl FunctionRegistry {
             };
             (overload.signature.clone(), result)
         };
-        let overloads = self.scalar.get(name).into_iter().chain(self.table.get(name)).flatten();
+        let scalar = self.scalar.get(name).or_else(|| self.postgresql_only(name));
+        let overloads = scalar.into_iter().chain(self.table.get(name)).flatten();
         let aggregates = self
             .aggregate
             .get(name)
@@ -336,6 +352,10 @@ impl FunctionRegistry {
 
     /// Returns the error for an unknown function name.
     pub fn unknown_function_error(&self, name: &str) -> Error {
+        if self.postgresql_only(name).is_some() {
+            return Error::new(format!("Function {name} is not available in a ksqlDB statement."))
+                .with_state(SqlState::UndefinedFunction);
+        }
         Error::new(format!("Can't find any functions with the name '{name}'"))
             .with_state(SqlState::UndefinedFunction)
             .with_suggestion(nearest(name, self.names()))

@@ -6,7 +6,7 @@ use super::{Call, Compiler, Form, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::functions::growth::growth;
-use crate::functions::{CallResult, check_constant, clock_value};
+use crate::functions::{CallResult, check_constant, clock_value, postgresql};
 use crate::parser::syntax::{CONCATENATION, Expr};
 use crate::rules::Rules;
 use crate::text_form;
@@ -35,6 +35,7 @@ impl Compiler<'_> {
             Some(kind) if argument.kind.is_some() => self.convert(argument, kind),
             _ => Ok(argument),
         };
+        let is_postgresql = self.rules == Rules::Postgresql;
         let call = Call {
             arguments: typed
                 .into_iter()
@@ -43,16 +44,42 @@ impl Compiler<'_> {
                 .collect::<Result<_>>()?,
             is_strict: function.is_strict,
             body: function.body,
-            growth: growth(name),
+            growth: if is_postgresql { postgresql::growth(name) } else { growth(name) },
             memory_limit: self.memory_limit,
         };
+        let constants: Vec<_> = call.arguments.iter().map(TypedExpr::as_literal).collect();
         if self.is_standard() {
-            check_constants(name, &call.arguments)?;
+            self.check_constants(name, &constants, &kinds)?;
+        }
+        if is_postgresql
+            && let Some(kind) = postgresql::rounded_type(name, function.result.as_ref(), &constants)
+        {
+            return self.convert(self.finish_call(call, function.result), kind);
         }
         if name == "COALESCE" && self.is_standard() {
             return Ok(coalesce(call, function.result));
         }
         Ok(self.finish_call(call, function.result))
+    }
+
+    /// Rejects a constant pattern, time zone or unit that would fail for every row.
+    fn check_constants(
+        &self,
+        name: &str,
+        constants: &[Option<&Datum>],
+        kinds: &[Option<SqlType>],
+    ) -> Result<()> {
+        for (index, constant) in constants.iter().enumerate() {
+            let outcome = if self.rules == Rules::Postgresql {
+                postgresql::check_constant(name, index, constants, kinds)
+            } else {
+                constant.map_or(Ok(()), |value| check_constant(name, index, value))
+            };
+            outcome.map_err(|error| {
+                Error::new(format!("Invalid argument {} of {name}: {error}", index + 1))
+            })?;
+        }
+        Ok(())
     }
 
     /// Builds a call that is NULL if any argument is NULL.
@@ -93,18 +120,6 @@ impl Compiler<'_> {
         }
         operands.into_iter().map(|operand| self.convert_other(operand, &SqlType::String)).collect()
     }
-}
-
-/// Rejects a constant pattern, time zone or unit that would fail for every row.
-fn check_constants(name: &str, arguments: &[TypedExpr]) -> Result<()> {
-    for (index, argument) in arguments.iter().enumerate() {
-        if let Some(value) = argument.as_literal() {
-            check_constant(name, index, value).map_err(|error| {
-                Error::new(format!("Invalid argument {} of {name}: {error}", index + 1))
-            })?;
-        }
-    }
-    Ok(())
 }
 
 /// Builds a `COALESCE` that reports no errors from the arguments that it does not need.

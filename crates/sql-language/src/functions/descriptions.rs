@@ -1,9 +1,13 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 203] = [
+const DESCRIPTIONS: [(&str, &str); 219] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
+    (
+        "AGE",
+        "The first timestamp minus the second, in years, months, days and time. Not in ksqlDB statements.",
+    ),
     ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
     ("ARRAY_CONCAT", "The concatenation of two arrays."),
     ("ARRAY_CONTAINS", "True if an element equals the value."),
@@ -23,7 +27,12 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "Like GENERATE_SERIES, but empty if the step, which defaults to 1, leads away from the end.",
     ),
     ("ARRAY_SORT", "The sorted array, with nulls last. The second argument is 'ASC' or 'DESC'."),
+    (
+        "ARRAY_TO_STRING",
+        "Joins the elements with a delimiter. Nulls are skipped, or replaced by the third argument. Not in ksqlDB statements.",
+    ),
     ("ARRAY_UNION", "Distinct elements of both arrays."),
+    ("ASCII", "The code point of the first character. Not in ksqlDB statements."),
     ("ASIN", "Arc sine, in radians."),
     ("AS_MAP", "A map of the keys in one array and the values in the other."),
     ("AS_VALUE", "Copies a key column into the value of the result."),
@@ -44,7 +53,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ("CEILING", "Same as CEIL."),
     ("CHARACTER_LENGTH", "Same as CHAR_LENGTH."),
     ("CHAR_LENGTH", "Number of Unicode characters."),
-    ("CHR", "The character for a code point or an escape sequence such as '\\u0041'."),
+    (
+        "CHR",
+        "The character for a code point. A ksqlDB statement also accepts an escape sequence such as '\\u0041'.",
+    ),
     ("COALESCE", "The first argument that is not null."),
     ("COLLECT_LIST", "All values of the group, as an array."),
     ("COLLECT_SET", "The distinct values of the group, as an array."),
@@ -77,6 +89,7 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "The start of the 'year', 'quarter', 'month', 'week', 'day', 'hour', 'minute' or 'second'. The time zone defaults to UTC.",
     ),
     ("DEGREES", "Converts radians to degrees."),
+    ("DIV", "The integer part of a quotient. Not in ksqlDB statements."),
     (
         "DOUBLE_FROM_BYTES",
         "Converts 8 bytes to a DOUBLE. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
@@ -101,6 +114,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ("FIELD", "Position of the first argument among the remaining arguments, or 0 if not found."),
     ("FILTER", "Elements or entries for which a lambda is true."),
     ("FLOOR", "The largest integer less than or equal to the argument."),
+    (
+        "FORMAT",
+        "Replaces each %s in a template with an argument, and each %L with a quoted argument. Not in ksqlDB statements.",
+    ),
     ("FORMAT_DATE", "Formats a date with a Java DateTimeFormatter pattern."),
     ("FORMAT_TIME", "Formats a time with a Java DateTimeFormatter pattern."),
     (
@@ -114,6 +131,7 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ),
     ("FROM_DAYS", "Converts days since the Unix epoch to a date."),
     ("FROM_UNIXTIME", "Converts milliseconds since the Unix epoch to a timestamp."),
+    ("GCD", "Greatest common divisor. Not in ksqlDB statements."),
     ("GENERATE_SERIES", "The integers from a start value to an end value, with an optional step."),
     (
         "GEO_DISTANCE",
@@ -150,12 +168,16 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
          argument is false.",
     ),
     ("LCASE", "Converts a string to lowercase."),
+    ("LCM", "Least common multiple. Not in ksqlDB statements."),
     ("LEAST", "The smallest argument. Nulls are ignored."),
     ("LEFT", "The first N characters, or all but the last -N."),
     ("LEN", "Number of characters, or of bytes."),
     ("LENGTH", "Number of Unicode characters, or of bytes."),
     ("LN", "Natural logarithm."),
-    ("LOG", "Natural logarithm. With two arguments, the first argument is the base."),
+    (
+        "LOG",
+        "Logarithm to base 10, or the natural logarithm in a ksqlDB statement. With two arguments, the first is the base.",
+    ),
     ("LOG10", "Logarithm to base 10."),
     ("LOWER", "Converts a string to lowercase."),
     ("LPAD", "Pads a string on the left to the given length."),
@@ -184,6 +206,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "Converts a value to a decimal, as x::numeric does. A DOUBLE or a string gets 20 decimal places.",
     ),
     ("OCTET_LENGTH", "Number of bytes, in UTF-8 for a string."),
+    (
+        "OVERLAY",
+        "Replaces a substring, as in OVERLAY(s PLACING 'new' FROM 2 FOR 3). Not in ksqlDB statements.",
+    ),
     ("PARSE_DATE", "Parses a date with a Java DateTimeFormatter pattern."),
     ("PARSE_TIME", "Parses a time with a Java DateTimeFormatter pattern."),
     (
@@ -208,14 +234,29 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "REDUCE",
         "Reduces an array or map to one value with a lambda, starting from an initial state.",
     ),
+    (
+        "REGEXP_COUNT",
+        "Number of matches of a pattern, with an optional start position and flags. Not in ksqlDB statements.",
+    ),
     ("REGEXP_EXTRACT", "The first match of a pattern, or a capture group of that match."),
     ("REGEXP_EXTRACT_ALL", "All matches of a pattern, or a capture group of each match."),
     (
         "REGEXP_LIKE",
         "True if a string contains a match of a pattern, as with the operator ~. The flag 'i' ignores case.",
     ),
-    ("REGEXP_REPLACE", "Replaces all matches of a pattern in a string."),
+    (
+        "REGEXP_MATCH",
+        "The groups of the first match of a pattern, or the match if it has no groups. Not in ksqlDB statements.",
+    ),
+    (
+        "REGEXP_REPLACE",
+        "Replaces the first match of a pattern, or all matches with the flag 'g'. A ksqlDB statement always replaces all.",
+    ),
     ("REGEXP_SPLIT_TO_ARRAY", "Splits a string at the matches of a pattern."),
+    (
+        "REGEXP_SUBSTR",
+        "A match of a pattern, with an optional start position, match number, flags and group. Not in ksqlDB statements.",
+    ),
     ("REPEAT", "A string repeated N times."),
     ("REPLACE", "Replaces all occurrences of a substring."),
     ("REVERSE", "The characters in reverse order."),
@@ -224,6 +265,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ("RPAD", "Pads a string on the right to the given length."),
     ("RTRIM", "Removes spaces, or the given characters, from the end."),
     ("SIGN", "1, 0 or -1 for a number above, at or below 0."),
+    (
+        "SIMILAR_TO_ESCAPE",
+        "The regular expression for a pattern of SIMILAR TO. Not in ksqlDB statements.",
+    ),
     ("SIN", "Sine of an angle in radians."),
     ("SINH", "Hyperbolic sine."),
     ("SLICE", "The elements between two positions, inclusive, counting from 1."),
@@ -252,6 +297,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "STRING_AGG",
         "Joins the strings that are not null with a constant separator. Accepts DISTINCT and ORDER BY.",
     ),
+    (
+        "STRING_TO_ARRAY",
+        "Splits a string at a delimiter. Parts that equal the third argument become null. Not in ksqlDB statements.",
+    ),
     ("STRPOS", "Position of the second string in the first from 1, or 0."),
     (
         "SUBSTR",
@@ -259,8 +308,7 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ),
     (
         "SUBSTRING",
-        "The substring that starts at a position, with an optional length. Position 1 is the \
-         first character, and -1 is the last.",
+        "The substring from a position, with an optional length. Position 1 is the first character. In a ksqlDB statement, -1 is the last.",
     ),
     (
         "SUM",
@@ -284,8 +332,12 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ),
     ("TOPKDISTINCT", "The N greatest distinct values of the group."),
     ("TO_BYTES", "Converts a string in the encoding 'hex', 'utf8', 'ascii' or 'base64' to bytes."),
-    ("TO_CHAR", "Formats a time in UTC with a PostgreSQL template, such as 'YYYY-MM-DD HH24:MI'."),
+    (
+        "TO_CHAR",
+        "Formats a time in UTC or a number with a PostgreSQL template, such as 'YYYY-MM-DD HH24:MI' or 'FM9,990.00'.",
+    ),
     ("TO_DATE", "Parses a date with a PostgreSQL template."),
+    ("TO_HEX", "An integer in hexadecimal. Not in ksqlDB statements."),
     ("TO_JSON_STRING", "The value as JSON."),
     (
         "TO_TIMESTAMP",
@@ -295,7 +347,14 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
         "TRANSFORM",
         "Applies a lambda to each element of an array, or to each key and value of a map.",
     ),
-    ("TRIM", "Removes leading and trailing whitespace."),
+    (
+        "TRANSLATE",
+        "Replaces each character of the second string with the corresponding one of the third, or removes it. Not in ksqlDB statements.",
+    ),
+    (
+        "TRIM",
+        "Same as BTRIM. In a ksqlDB statement, it removes all leading and trailing whitespace.",
+    ),
     ("TRUNC", "Truncates to a number of decimal places, which defaults to 0."),
     ("UCASE", "Converts a string to uppercase."),
     ("UNIX_DATE", "Days since the Unix epoch for a date, or for today."),
@@ -318,6 +377,10 @@ const DESCRIPTIONS: [(&str, &str); 203] = [
     ("VARIANCE", "Variance of a sample."),
     ("VAR_POP", "Variance of a population."),
     ("VAR_SAMP", "Variance of a sample."),
+    (
+        "WIDTH_BUCKET",
+        "The number of a value's bucket, given two bounds and the number of equal buckets between them. Not in ksqlDB statements.",
+    ),
 ];
 
 /// Returns the description of a built-in function, or an empty string for any other name.

@@ -81,7 +81,7 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
 }
 
 /// Parses a JSON string. Returns `None` if it is malformed or exceeds the decoding limit.
-fn parse_document(text: &str) -> Option<Json> {
+pub(super) fn parse_document(text: &str) -> Option<Json> {
     Budget::for_json(text.as_bytes()).ok()?;
     Json::parse_exact(text).ok()
 }

@@ -8,7 +8,7 @@ use crate::datum::{Datum, ELEMENT_BYTES, heap_bytes};
 pub type Growth = fn(&[Datum]) -> usize;
 
 /// A call that cannot exceed this size is not worth another pass over its text.
-const SMALL_BYTES: usize = 16 << 20;
+pub(super) const SMALL_BYTES: usize = 16 << 20;
 
 /// Returns a function's estimate, or `None` if measuring its result is sufficient.
 pub fn growth(function: &str) -> Option<Growth> {

@@ -10,6 +10,8 @@ use crate::types::SqlType;
 /// The type of a `DOUBLE` or a string that is cast to `NUMERIC` without a precision.
 const NUMERIC_PRECISION: u32 = 60;
 const NUMERIC_SCALE: u32 = 20;
+/// The most decimal places to which a number can be rounded.
+pub(super) const PLACES_MAX: u32 = 1000;
 
 pub(super) fn register(functions: &mut FunctionRegistry, function_context: &FunctionContext) {
     register_floating_point(functions);
@@ -190,9 +192,9 @@ fn register_rounding(functions: &mut FunctionRegistry) {
 }
 
 /// Returns the number of decimal places, which is the second argument.
-fn decimal_places_arg(arguments: &[Datum]) -> Result<i32, String> {
+pub(super) fn decimal_places_arg(arguments: &[Datum]) -> Result<i32, String> {
     let digits = i32::try_from(integer_arg(arguments, 1)).unwrap_or(i32::MAX);
-    if digits.unsigned_abs() > 1000 {
+    if digits.unsigned_abs() > PLACES_MAX {
         return Err(format!("Cannot round to {digits} digits"));
     }
     Ok(digits)

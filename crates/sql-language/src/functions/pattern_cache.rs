@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::thread::LocalKey;
 
 use fancy_regex::{Regex, RegexBuilder};
 
@@ -26,24 +27,47 @@ type Compiled<T> = Result<Rc<T>, String>;
 thread_local! {
     static REGEXES: RefCell<Cache<Rc<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     static LARGE_REGEXES: RefCell<Cache<Compiled<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    static TRANSLATED: RefCell<Cache<Rc<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    static LARGE_TRANSLATED: RefCell<Cache<Compiled<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     static DATE_PATTERNS: RefCell<Cache<Rc<DateFormatter>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Compiles a regular expression in Java's syntax. Fails for an invalid pattern, as Java does.
 pub(super) fn regex(pattern: &str) -> Compiled<Regex> {
-    if let Some(large) = LARGE_REGEXES.with_borrow(|cache| cache.get(pattern).cloned()) {
+    let translate = || Ok(ottla_java::regex::pattern(pattern));
+    cached_regex(&REGEXES, &LARGE_REGEXES, pattern, pattern, translate)
+}
+
+/// Compiles a regular expression in another syntax. `key` identifies the result of `translate`.
+pub(super) fn translated_regex(
+    key: &str,
+    pattern: &str,
+    translate: impl Fn() -> Result<String, String>,
+) -> Compiled<Regex> {
+    cached_regex(&TRANSLATED, &LARGE_TRANSLATED, key, pattern, translate)
+}
+
+fn cached_regex(
+    small_cache: &'static LocalKey<RefCell<Cache<Rc<Regex>>>>,
+    large_cache: &'static LocalKey<RefCell<Cache<Compiled<Regex>>>>,
+    key: &str,
+    pattern: &str,
+    translate: impl Fn() -> Result<String, String>,
+) -> Compiled<Regex> {
+    if let Some(large) = large_cache.with_borrow(|cache| cache.get(key).cloned()) {
         return large;
     }
-    let builder = || RegexBuilder::new(&ottla_java::regex::pattern(pattern));
-    let compile = || builder().delegate_size_limit(AUTOMATON_BYTES_MAX).build().ok();
-    if let Some(regex) = REGEXES.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
+    let compile = || {
+        RegexBuilder::new(&translate().ok()?).delegate_size_limit(AUTOMATON_BYTES_MAX).build().ok()
+    };
+    if let Some(regex) = small_cache.with_borrow_mut(|cache| cached(cache, key, compile)) {
         return Ok(regex);
     }
-    let large = builder()
-        .build()
+    let large = translate()
+        .and_then(|text| Regex::new(&text).map_err(|error| error.to_string()))
         .map(Rc::new)
         .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"));
-    LARGE_REGEXES.with_borrow_mut(|cache| insert(cache, LARGE_ENTRIES_MAX, pattern, large.clone()));
+    large_cache.with_borrow_mut(|cache| insert(cache, LARGE_ENTRIES_MAX, key, large.clone()));
     large
 }
 

@@ -12,8 +12,7 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         functions.add_strict(name, kind, "INTEGER", |a| Ok(count(heap_bytes(&a[0]))));
     }
     functions.add_strict("STRPOS", "STRING, STRING", "INTEGER", |a| {
-        let text = string_arg(a, 0);
-        Ok(count(text.find(string_arg(a, 1)).map_or(0, |start| text[..start].chars().count() + 1)))
+        Ok(position(string_arg(a, 0), string_arg(a, 1)))
     });
     functions.add_strict("STARTS_WITH", "STRING, STRING", "BOOLEAN", |a| {
         Ok(Datum::Boolean(string_arg(a, 0).starts_with(string_arg(a, 1))))
@@ -43,20 +42,32 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     register_trimming(functions);
 }
 
-fn count(number: usize) -> Datum {
+pub(super) fn count(number: usize) -> Datum {
     Datum::Integer(i32::try_from(number).unwrap_or(i32::MAX))
 }
 
-/// Returns the characters from index `start` up to `end`, which count from 0.
-fn characters(text: &str, start: i64, end: i64) -> Datum {
-    let offset = |index: i64| {
-        let mut offsets = text.char_indices().map(|(offset, _)| offset);
-        offsets.nth(usize::try_from(index).unwrap_or(0)).unwrap_or(text.len())
-    };
-    Datum::string(&text[offset(start)..offset(end.max(start))])
+/// Returns the position of a substring, or 0 if the text lacks it.
+pub(super) fn position(text: &str, substring: &str) -> Datum {
+    count(text.find(substring).map_or(0, |start| text[..start].chars().count() + 1))
 }
 
-fn length(text: &str) -> i64 {
+/// Returns the characters from index `start` up to `end`, which count from 0.
+pub(super) fn slice(text: &str, start: i64, end: i64) -> &str {
+    let offset = |index: i64| {
+        let index = usize::try_from(index.max(0)).unwrap_or(usize::MAX).min(text.len());
+        if text.as_bytes()[..index].is_ascii() {
+            return index;
+        }
+        text.char_indices().nth(index).map_or(text.len(), |(offset, _)| offset)
+    };
+    &text[offset(start)..offset(end.max(start))]
+}
+
+fn characters(text: &str, start: i64, end: i64) -> Datum {
+    Datum::string(slice(text, start, end))
+}
+
+pub(super) fn length(text: &str) -> i64 {
     i64::try_from(text.chars().count()).unwrap_or(i64::MAX)
 }
 

@@ -59,7 +59,11 @@ fn integer(number: usize) -> Datum {
 }
 
 /// Converts the case of a string, in place if the string is ASCII.
-fn convert_case(text: &str, in_place: fn(&mut str), change: fn(&str) -> String) -> Datum {
+pub(super) fn convert_case(
+    text: &str,
+    in_place: fn(&mut str),
+    change: fn(&str) -> String,
+) -> Datum {
     if !text.is_ascii() {
         return Datum::string(change(text));
     }
@@ -211,23 +215,7 @@ fn register_substrings(functions: &mut FunctionRegistry) {
     functions.add_lenient("INSTR", "STRING, STRING, INTEGER, INTEGER", "INTEGER", |a| {
         Ok(integer(find_nth(a, integer_arg(a, 2), integer_arg(a, 3))))
     });
-    functions.add_strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| {
-        let text = string_arg(a, 0);
-        let old = string_arg(a, 1);
-        let new = string_arg(a, 2);
-        let Ok(character) = old.parse::<char>() else {
-            return Ok(Datum::string(text.replace(old, new)));
-        };
-        // Searching for a character is much faster than searching for a string.
-        let mut replaced = String::with_capacity(text.len());
-        let mut parts = text.split(character);
-        replaced.extend(parts.next());
-        for part in parts {
-            replaced.push_str(new);
-            replaced.push_str(part);
-        }
-        Ok(Datum::string(replaced))
-    });
+    functions.add_strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| Ok(replace(a)));
     functions.add_strict("SPLIT", "STRING, STRING", "ARRAY<STRING>", |a| {
         Ok(split(a, |parts| Datum::array(parts.map(Datum::string))))
     });
@@ -259,6 +247,23 @@ fn register_substrings(functions: &mut FunctionRegistry) {
         let value = |value: &str| Datum::string(value.split(pair).next().unwrap_or_default());
         Ok(Datum::map(entries.map(|(key, rest)| (Datum::string(key), value(rest)))))
     });
+}
+
+/// Replaces each occurrence of the second argument in the first with the third.
+pub(super) fn replace(arguments: &[Datum]) -> Datum {
+    let [text, old, new] = [0, 1, 2].map(|index| string_arg(arguments, index));
+    let Ok(character) = old.parse::<char>() else {
+        return Datum::string(text.replace(old, new));
+    };
+    // Searching for a character is much faster than searching for a string.
+    let mut replaced = String::with_capacity(text.len());
+    let mut parts = text.split(character);
+    replaced.extend(parts.next());
+    for part in parts {
+        replaced.push_str(new);
+        replaced.push_str(part);
+    }
+    Datum::string(replaced)
 }
 
 /// Computes `SPLIT(text, delimiter)[index + 1]` without copying the other parts.

@@ -24,6 +24,7 @@ impl Parser<'_> {
             "EXTRACT" if self.is_keyword(1, "FROM") => {
                 return Ok(Expr::Call(name, self.extract_arguments()?));
             }
+            "OVERLAY" if self.has_keyword_argument("PLACING") => return self.overlay(),
             "TRIM" if self.has_keyword_argument("FROM") => return self.trim(),
             "SUBSTRING"
                 if self.has_keyword_argument("FROM") || self.has_keyword_argument("FOR") =>
@@ -144,6 +145,20 @@ impl Parser<'_> {
         }
         self.expect_symbol(")")?;
         Ok(Expr::call("SUBSTR", arguments))
+    }
+
+    /// Parses `text PLACING replacement FROM start [FOR length])`.
+    fn overlay(&mut self) -> Result<Expr> {
+        let mut arguments = vec![self.expression()?];
+        for keyword in ["PLACING", "FROM"] {
+            self.expect_keyword(keyword)?;
+            arguments.push(self.expression()?);
+        }
+        if self.eat_keyword("FOR") {
+            arguments.push(self.expression()?);
+        }
+        self.expect_symbol(")")?;
+        Ok(Expr::call("OVERLAY", arguments))
     }
 
     fn position_arguments(&mut self) -> Result<Vec<Expr>> {

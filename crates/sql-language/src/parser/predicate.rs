@@ -65,6 +65,7 @@ impl Parser<'_> {
         let index = usize::from(is_negated);
         self.is_keyword(0, "IS")
             || ["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_keyword(index, word))
+            || self.is_keyword(index, "SIMILAR") && self.is_keyword(index + 1, "TO")
             // The word can also be an alias.
             || self.is_keyword(index, "ILIKE") && (is_negated || self.starts_operand(1))
     }
@@ -85,6 +86,13 @@ impl Parser<'_> {
             } else {
                 Expr::In(Box::new(left), self.parenthesized_list()?)
             }
+        } else if self.eat_keyword("SIMILAR") {
+            self.expect_keyword("TO")?;
+            let mut arguments = vec![self.value_expression()?];
+            if self.eat_keyword("ESCAPE") {
+                arguments.push(self.value_expression()?);
+            }
+            Expr::call("REGEXP_LIKE", [left, Expr::call("SIMILAR_TO_ESCAPE", arguments)])
         } else {
             let ignores_case = self.is_keyword(0, "ILIKE");
             self.next();

@@ -1,0 +1,180 @@
+//! Mathematical functions. An argument outside a function's domain is an error, as is an overflow.
+
+use std::f64::consts::PI;
+
+use ottla_java::decimal::Decimal;
+
+use crate::datum::Datum;
+use crate::functions::{CallResult, FunctionRegistry, decimal_arg, double_arg, integer_arg};
+use crate::types::SqlType;
+
+type DoubleResult = Result<f64, &'static str>;
+
+const DIVISION_BY_ZERO: &str = "Division by zero";
+const RADIANS_PER_DEGREE: f64 = PI / 180.0;
+
+pub(super) fn register(functions: &mut FunctionRegistry) {
+    register_floating_point(functions);
+    register_integers(functions);
+    let quotient_type = |kinds: &[Option<SqlType>]| {
+        let (precision, scale) = kinds[0].as_ref()?.precision_and_scale()?;
+        let (_, divisor_scale) = kinds[1].as_ref()?.precision_and_scale()?;
+        Some(SqlType::Decimal((precision + divisor_scale).saturating_sub(scale).max(1), 0))
+    };
+    functions.add_with_result_rule("DIV", "DECIMAL, DECIMAL", quotient_type, |a| {
+        let quotient = truncated_quotient(&decimal_arg(a, 0), &decimal_arg(a, 1));
+        Ok(Datum::Decimal(quotient.ok_or(DIVISION_BY_ZERO)?))
+    });
+    for params in ["DOUBLE, DOUBLE, DOUBLE, INTEGER", "DECIMAL, DECIMAL, DECIMAL, INTEGER"] {
+        functions.add_strict("WIDTH_BUCKET", params, "INTEGER", width_bucket);
+    }
+}
+
+fn register_floating_point(functions: &mut FunctionRegistry) {
+    let unary: [(&str, fn(f64) -> DoubleResult); 13] = [
+        ("ACOS", |x| in_domain(x, x.acos())),
+        ("ASIN", |x| in_domain(x, x.asin())),
+        ("COS", |x| in_domain(x, x.cos())),
+        ("COT", |x| in_domain(x, 1.0 / x.tan())),
+        ("DEGREES", |x| in_range(x / RADIANS_PER_DEGREE, x.is_finite() && x != 0.0)),
+        ("EXP", |x| in_range(x.exp(), x.is_finite())),
+        ("LN", |x| positive(x).map(f64::ln)),
+        ("LOG", |x| positive(x).map(f64::log10)),
+        ("LOG10", |x| positive(x).map(f64::log10)),
+        ("RADIANS", |x| in_range(x * RADIANS_PER_DEGREE, x.is_finite() && x != 0.0)),
+        ("SIN", |x| in_domain(x, x.sin())),
+        ("SQRT", square_root),
+        ("TAN", |x| in_domain(x, x.tan())),
+    ];
+    for (name, function) in unary {
+        functions.add_strict(name, "DOUBLE", "DOUBLE", move |a| {
+            Ok(Datum::Double(function(double_arg(a, 0))?))
+        });
+    }
+    let binary: [(&str, fn(f64, f64) -> DoubleResult); 2] = [("LOG", logarithm), ("POWER", power)];
+    for (name, function) in binary {
+        functions.add_strict(name, "DOUBLE, DOUBLE", "DOUBLE", move |a| {
+            Ok(Datum::Double(function(double_arg(a, 0), double_arg(a, 1))?))
+        });
+    }
+}
+
+fn in_domain(argument: f64, result: f64) -> DoubleResult {
+    if result.is_nan() && !argument.is_nan() { Err("Input is out of range") } else { Ok(result) }
+}
+
+/// Rejects infinity and zero if the exact result is known to be neither.
+fn in_range(result: f64, is_finite_and_nonzero: bool) -> DoubleResult {
+    if is_finite_and_nonzero && result.is_infinite() {
+        Err("Value out of range: overflow")
+    } else if is_finite_and_nonzero && result == 0.0 {
+        Err("Value out of range: underflow")
+    } else {
+        Ok(result)
+    }
+}
+
+fn positive(number: f64) -> DoubleResult {
+    if number == 0.0 {
+        Err("Cannot take logarithm of zero")
+    } else if number < 0.0 {
+        Err("Cannot take logarithm of a negative number")
+    } else {
+        Ok(number)
+    }
+}
+
+fn square_root(number: f64) -> DoubleResult {
+    if number < 0.0 {
+        Err("Cannot take square root of a negative number")
+    } else {
+        Ok(number.sqrt())
+    }
+}
+
+fn logarithm(base: f64, number: f64) -> DoubleResult {
+    let quotient = positive(number)?.ln() / positive(base)?.ln();
+    if base == 1.0 {
+        return Err(DIVISION_BY_ZERO);
+    }
+    // The quotient can miss an integer, as for the base 10 and the number 1000.
+    let nearest = quotient.round() + 0.0;
+    Ok(if base.powf(nearest) == number { nearest } else { quotient })
+}
+
+fn power(base: f64, exponent: f64) -> DoubleResult {
+    if base == 0.0 && exponent < 0.0 {
+        return Err("Zero raised to a negative power is undefined");
+    }
+    if base < 0.0 && exponent.is_finite() && exponent.fract() != 0.0 {
+        return Err("A negative number raised to a non-integer power yields a complex result");
+    }
+    in_range(base.powf(exponent), base.is_finite() && base != 0.0 && exponent.is_finite())
+}
+
+fn register_integers(functions: &mut FunctionRegistry) {
+    // A sum is narrowed to the first type.
+    for kind in [SqlType::Bigint, SqlType::Integer] {
+        let name = kind.base_type_name();
+        let params = format!("{name}, {name}");
+        let result = kind.clone();
+        functions.add_strict("GCD", &params, name, move |a| {
+            Datum::from_integer(gcd(magnitude(a, 0), magnitude(a, 1)), &result)
+        });
+        functions.add_strict("LCM", &params, name, move |a| {
+            let divisor = gcd(magnitude(a, 0), magnitude(a, 1)).max(1);
+            Datum::from_integer(magnitude(a, 0) / divisor * magnitude(a, 1), &kind)
+        });
+        functions.add_strict("TO_HEX", name, "STRING", |a| {
+            Ok(Datum::string(match &a[0] {
+                Datum::Integer(number) => format!("{number:x}"),
+                _ => format!("{:x}", integer_arg(a, 0)),
+            }))
+        });
+    }
+}
+
+fn magnitude(arguments: &[Datum], index: usize) -> i128 {
+    i128::from(integer_arg(arguments, index)).abs()
+}
+
+fn gcd(left: i128, right: i128) -> i128 {
+    if right == 0 { left } else { gcd(right, left % right) }
+}
+
+/// Returns the integer part of a quotient, or `None` on division by zero.
+fn truncated_quotient(dividend: &Decimal, divisor: &Decimal) -> Option<Decimal> {
+    let multiple = dividend.minus(&dividend.remainder(divisor)?);
+    multiple.divided_by(divisor, 0)
+}
+
+fn width_bucket(arguments: &[Datum]) -> CallResult {
+    let [value, first, last] = [0, 1, 2].map(|index| match &arguments[index] {
+        // Negative zero would be less than zero.
+        Datum::Double(number) => Datum::Double(number + 0.0),
+        exact => exact.clone(),
+    });
+    let [x, start, end, buckets] = [0, 1, 2, 3].map(|index| double_arg(arguments, index));
+    let count = integer_arg(arguments, 3);
+    if count <= 0 {
+        return Err("The number of buckets must be greater than zero".to_owned());
+    }
+    if x.is_nan() || !((end - start) * buckets).is_finite() || first == last {
+        return Err("The bounds must be finite and different, and the value a number".to_owned());
+    }
+    let direction = first.cmp(&last);
+    let bucket = if value.cmp(&first) == direction {
+        0
+    } else if value.cmp(&last) != direction {
+        count + 1
+    } else if matches!(value, Datum::Double(_)) {
+        #[expect(clippy::cast_possible_truncation, reason = "it is at most the count")]
+        let preceding = (buckets * (x - start) / (end - start)) as i64;
+        (preceding + 1).min(count)
+    } else {
+        let [x, start, end, buckets] = [0, 1, 2, 3].map(|index| decimal_arg(arguments, index));
+        let preceding = truncated_quotient(&x.minus(&start).times(&buckets), &end.minus(&start));
+        preceding.ok_or(DIVISION_BY_ZERO)?.to_bigint() + 1
+    };
+    Datum::from_integer(bucket.into(), &SqlType::Integer)
+}
