@@ -9,6 +9,8 @@
 use std::mem;
 use std::str::Chars;
 
+use ottla_sim_support::SimRng;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     /// Ottla, in a one-time query.
@@ -18,6 +20,8 @@ pub enum Dialect {
     Sqlite,
     #[cfg(all(test, unix))]
     Flink,
+    /// SQLite, which runs the text of a one-time query and only needs to be told where NULL sorts.
+    OneTimeInSqlite,
 }
 
 impl Dialect {
@@ -27,6 +31,7 @@ impl Dialect {
             Self::Sqlite => 1,
             #[cfg(all(test, unix))]
             Self::Flink => 2,
+            Self::OneTimeInSqlite => 3,
         }
     }
 }
@@ -39,6 +44,19 @@ pub fn either(ottla: &str, sqlite: &str) -> String {
 /// Returns a template with a different text for each dialect.
 pub fn each(ottla: &str, sqlite: &str, flink: &str) -> String {
     format!("{{{ottla}|{sqlite}|{flink}}}")
+}
+
+/// Returns the words that follow a sort key. Only in Ottla is NULL the highest value by default.
+pub fn sort_order(rng: &SimRng) -> String {
+    let (words, nulls) = rng.pick(&[
+        ("", " NULLS LAST"),
+        (" ASC", " NULLS LAST"),
+        (" DESC", " NULLS FIRST"),
+        (" DESC", " NULLS FIRST"),
+        (" NULLS FIRST", ""),
+        (" DESC NULLS LAST", ""),
+    ]);
+    format!("{words}{{|{nulls}|{nulls}|{nulls}}}")
 }
 
 /// Returns a template in which only Flink has `before` and `after` around the text.

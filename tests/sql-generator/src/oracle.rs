@@ -74,7 +74,8 @@ impl<'q> Oracle<'q> {
 
     fn one_time(self) -> Vec<Row> {
         let query = self.query;
-        let text = render(&format!("{}{}", query.template, query.order_by), Dialect::Ottla);
+        let text =
+            render(&format!("{}{}", query.template, query.order_by), Dialect::OneTimeInSqlite);
         // Standard SQL does not say which of several tied rows comes first.
         if query.uses(&[Construct::RankWithTies])
             || query.timing.is_some() && self.database.prepare(&text).is_err()

@@ -75,7 +75,9 @@ impl Parser<'_> {
         // A query in parentheses may have the same clauses, which apply first.
         let has_range = limit.is_some() || offset.is_some();
         let has_inner_range = query.limit.is_some() || query.offset.is_some();
-        if has_inner_range && (has_range || !order_by.is_empty())
+        let order_selects_rows = !query.distinct_on.is_empty() && !query.order_by.is_empty();
+        if has_inner_range && has_range
+            || (has_inner_range || order_selects_rows) && !order_by.is_empty()
             || !with.is_empty() && !query.with.is_empty()
         {
             query = select_all(query.location, FromBody::Subquery(Box::new(query)));
@@ -229,9 +231,9 @@ impl Parser<'_> {
             let expression = parser.expression()?;
             let is_descending = !parser.eat_keyword("ASC") && parser.eat_keyword("DESC");
             let has_highest_nulls = if parser.eat_keywords(&["NULLS", "FIRST"]) {
-                is_descending
+                Some(is_descending)
             } else {
-                parser.eat_keywords(&["NULLS", "LAST"]) && !is_descending
+                parser.eat_keywords(&["NULLS", "LAST"]).then_some(!is_descending)
             };
             parser.reject_unsupported_clause()?;
             Ok(OrderItem { expression, is_descending, has_highest_nulls, location })

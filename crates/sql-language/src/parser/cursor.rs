@@ -20,6 +20,8 @@ pub(super) struct Parser<'t> {
     pub(super) depth: usize,
     /// Memory used so far by expanded custom types.
     pub(super) copied_type_bytes: usize,
+    /// The number of tokens that row comparisons have repeated so far.
+    pub(super) copied_tokens: usize,
     /// Tree height of the operands parsed so far in the current expression.
     pub(super) height: usize,
     /// Variables of the lambdas that enclose the current token.
@@ -44,6 +46,7 @@ impl<'t> Parser<'t> {
             types,
             depth: 0,
             copied_type_bytes: 0,
+            copied_tokens: 0,
             height: 0,
             lambda_variables,
             set_operations: 0,

@@ -208,13 +208,12 @@ impl Parser<'_> {
                 if self.is_parenthesized_query(0) {
                     return self.subquery(SubqueryKind::Scalar, None, token.location);
                 }
+                let start = self.expanded_position();
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
                     self.reject_row_in_subquery(token.location)?;
-                    return Err(
-                        self.error_at(self.peek().location, "Syntax Error\nmissing ')' at ','")
-                    );
+                    return self.row_comparison(inner, start);
                 }
                 self.expect_symbol(")")?;
                 Ok(inner)

@@ -74,8 +74,15 @@ impl Query {
             .or(found)
             .or(self.with.first().map(|named| ("WITH", named.location)))
             .or(self.distinct.then_some(("SELECT DISTINCT", self.location)))
+            .or(self.distinct_on.first().map(|_| ("DISTINCT ON", self.location)))
+            .or(self.has_grouping_sets().then_some(("A grouping set", self.location)))
             .or(self.order_by.first().map(|item| ("ORDER BY", item.location)))
             .or(self.offset.map(|_| ("OFFSET", self.location)))
+    }
+
+    /// Returns true if `GROUP BY` has more than a list of expressions.
+    pub fn has_grouping_sets(&self) -> bool {
+        self.group_by.iter().flatten().any(|group| group.as_grouping().is_some())
     }
 
     /// Names the first clause of ksqlDB's grammar that a pull query cannot have.
@@ -121,7 +128,9 @@ impl Query {
             }
             SelectItem::Star(..) => None,
         });
-        items
+        self.distinct_on
+            .iter()
+            .chain(items)
             .chain(self.joins.iter().map(|join| &join.on))
             .chain(&self.filter)
             .chain(self.group_by.iter().chain(&self.partition_by).flatten())

@@ -285,10 +285,12 @@ impl JoinType {
 impl fmt::Display for OrderItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let order = match (self.is_descending, self.has_highest_nulls) {
-            (false, false) => "",
-            (false, true) => " NULLS LAST",
-            (true, false) => " DESC",
-            (true, true) => " DESC NULLS FIRST",
+            (false, None) => "",
+            (false, Some(false)) => " NULLS FIRST",
+            (false, Some(true)) => " NULLS LAST",
+            (true, None) => " DESC",
+            (true, Some(false)) => " DESC NULLS LAST",
+            (true, Some(true)) => " DESC NULLS FIRST",
         };
         write!(f, "{}{order}", self.expression)
     }
@@ -390,6 +392,9 @@ impl Query {
         }
         if !matches!(self.from.body, FromBody::Set(..) | FromBody::Values(_)) {
             f.write_str(if self.distinct { "SELECT DISTINCT" } else { "SELECT" })?;
+            if !self.distinct_on.is_empty() {
+                write!(f, " DISTINCT ON ({})", list(&self.distinct_on))?;
+            }
             let items: Vec<_> = self.items.iter().map(|item| format!("\n  {item}")).collect();
             let from = if self.from.body == FromBody::Absent { "" } else { "\nFROM " };
             write!(f, "{}{from}", items.join(","))?;

@@ -10,8 +10,13 @@ impl Parser<'_> {
         let location = self.peek().location;
         self.expect_keyword("SELECT")?;
         self.reject_unsupported_clause()?;
-        let distinct = self.eat_keyword("DISTINCT");
-        if !distinct && self.is_all_quantifier() {
+        let distinct_on = if self.eat_keywords(&["DISTINCT", "ON"]) {
+            self.parenthesized_list()?
+        } else {
+            Vec::new()
+        };
+        let distinct = distinct_on.is_empty() && self.eat_keyword("DISTINCT");
+        if !distinct && distinct_on.is_empty() && self.is_all_quantifier() {
             self.next();
         }
         let mut items = self.list(Self::select_item)?;
@@ -27,7 +32,7 @@ impl Parser<'_> {
         let window = if has_window { Some(self.window()?) } else { None };
         let filter = if self.eat_keyword("WHERE") { Some(self.expression()?) } else { None };
         let group_by =
-            if self.eat_keywords(&["GROUP", "BY"]) { Some(self.expressions()?) } else { None };
+            if self.eat_keywords(&["GROUP", "BY"]) { Some(self.group_by()?) } else { None };
         let partition_by =
             if self.eat_keywords(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
         let having = if self.eat_keyword("HAVING") { Some(self.expression()?) } else { None };
@@ -37,6 +42,7 @@ impl Parser<'_> {
         Ok(Query {
             location,
             distinct,
+            distinct_on,
             items,
             from,
             joins,
@@ -192,7 +198,7 @@ impl Parser<'_> {
     }
 
     /// Parses the optionally parenthesized expression list after `GROUP BY` or `PARTITION BY`.
-    fn expressions(&mut self) -> Result<Vec<Expr>> {
+    pub(super) fn expressions(&mut self) -> Result<Vec<Expr>> {
         if self.is_next(&["(", ")"]) {
             self.position += 2;
             return Ok(Vec::new());
@@ -204,7 +210,7 @@ impl Parser<'_> {
     }
 
     /// Parses a key. As in ksqlDB, `a AND b` needs parentheses, because it may be meant as `a, b`.
-    fn key_expression(&mut self) -> Result<Expr> {
+    pub(super) fn key_expression(&mut self) -> Result<Expr> {
         let location = self.peek().location;
         let closed_at = self.is_symbol(0, "(").then(|| self.position + self.after_parentheses(0));
         let key = self.expression()?;
@@ -221,7 +227,7 @@ impl Parser<'_> {
         self.ends_clause_at(0) || self.is_unsupported_clause() || self.is_named_window_next()
     }
 
-    fn ends_clause_at(&self, index: usize) -> bool {
+    pub(super) fn ends_clause_at(&self, index: usize) -> bool {
         self.is_symbol(index, ";")
             || self.is_symbol(index, ")")
             || self.is_keyword(index, "HAVING")

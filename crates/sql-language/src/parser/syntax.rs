@@ -237,6 +237,8 @@ pub struct Query {
     pub with: Vec<NamedQuery>,
     /// `SELECT DISTINCT`
     pub distinct: bool,
+    /// The expressions of `SELECT DISTINCT ON`, for which `distinct` is false.
+    pub distinct_on: Vec<Expr>,
     /// Result columns.
     pub items: Vec<SelectItem>,
     /// First source.
@@ -246,7 +248,7 @@ pub struct Query {
     pub window: Option<WindowClause>,
     /// `WHERE` condition.
     pub filter: Option<Expr>,
-    /// `GROUP BY` expressions, if the clause is present.
+    /// `GROUP BY` expressions, if the clause is present. See [`Expr::as_grouping`].
     pub group_by: Option<Vec<Expr>>,
     /// `PARTITION BY` expressions, if the clause is present.
     pub partition_by: Option<Vec<Expr>>,

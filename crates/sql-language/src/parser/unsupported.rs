@@ -10,8 +10,7 @@ use crate::error::{Error, Result, SqlState};
 const RANK_HINT: &str = "Select ROW_NUMBER() in a subquery, and filter it in the outer WHERE.";
 
 /// The first tokens, the name and the hint of each unsupported clause.
-const CLAUSES: [([&str; 2], &str, &str); 3] = [
-    (["DISTINCT", "ON"], "DISTINCT ON", RANK_HINT),
+const CLAUSES: [([&str; 2], &str, &str); 2] = [
     (["QUALIFY", "ROW_NUMBER"], "QUALIFY", RANK_HINT),
     (["MATCH_RECOGNIZE", "("], "MATCH_RECOGNIZE", "Use a join or an aggregate."),
 ];
@@ -47,7 +46,10 @@ impl Parser<'_> {
             let construct = format!("{} with a subquery", self.peek().text.to_uppercase());
             self.reject(&construct, "Put a subquery that returns one value in its own parentheses.")
         } else if self.is_next(&["GROUPING", "SETS", "("]) {
-            self.reject("GROUPING SETS", "Write one query for each grouping.")
+            self.reject(
+                "This use of GROUPING SETS",
+                "Use it in the GROUP BY of a SELECT or a materialized view without EMIT.",
+            )
         } else {
             Ok(())
         }

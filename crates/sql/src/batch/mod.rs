@@ -27,11 +27,13 @@ pub use vector::Vector;
 /// The number of rows at which a batch is full.
 pub const ROWS_MAX: usize = 4096;
 
-/// A column to sort by. NULL is the lowest value.
+/// A column to sort by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SortKey {
     pub column: usize,
     pub is_descending: bool,
+    /// Whether NULL is the highest value instead of the lowest.
+    pub has_highest_nulls: bool,
     pub collation: Collation,
 }
 
@@ -139,7 +141,7 @@ impl Batch {
                 ValueRef::Double(number) => ValueRef::Double(encoding::canonical_double(number)),
                 value => value,
             };
-            sort_key::write(value, key.is_descending, key.collation, out);
+            sort_key::write(value, key.is_descending, key.has_highest_nulls, key.collation, out);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! An encoding whose byte order is the order of the values. It is stored, so it must never change.
 //!
-//! NULL is the byte 1. Any other value is the byte 2, followed by:
+//! NULL is the byte 1, or 3 if it is the highest value. Any other value is the byte 2, followed by:
 //! - integers, booleans, times and lengths of intervals: 8 big-endian bytes with the sign bit inverted
 //! - doubles: the bits with the sign bit inverted, or with all bits inverted if the sign is negative
 //! - decimals: 0, 1 or 2 for negative, zero or positive. Unless the number is zero, the position of
@@ -19,22 +19,25 @@ use crate::datum::Datum;
 use crate::rules::Collation;
 
 const END: u8 = 0;
-const NULL: u8 = 1;
+const LOWEST_NULL: u8 = 1;
 const PRESENT: u8 = 2;
+const HIGHEST_NULL: u8 = 3;
 
 /// Appends bytes that sort as the value does among the values of its type. NULL is the lowest value.
 pub fn write_sort_value(value: &Datum, is_descending: bool, out: &mut Vec<u8>) {
-    write(value.into(), is_descending, Collation::Utf16, out);
+    write(value.into(), is_descending, false, Collation::Utf16, out);
 }
 
 pub(super) fn write(
     value: ValueRef<'_>,
     is_descending: bool,
+    has_highest_nulls: bool,
     collation: Collation,
     out: &mut Vec<u8>,
 ) {
     let start = out.len();
-    out.push(if matches!(value, ValueRef::Null) { NULL } else { PRESENT });
+    let null = if has_highest_nulls { HIGHEST_NULL } else { LOWEST_NULL };
+    out.push(if matches!(value, ValueRef::Null) { null } else { PRESENT });
     match value {
         ValueRef::Null => {}
         ValueRef::Integer(_, number) => write_integer(number, out),
@@ -46,14 +49,14 @@ pub(super) fn write(
             write_decimal(itoa::Buffer::new().format(number.unscaled), number.scale.into(), out);
         }
         ValueRef::String(text) => write_string(text, collation, out),
-        ValueRef::Other(value) => write_other(value, collation, out),
+        ValueRef::Other(value) => write_other(value, has_highest_nulls, collation, out),
     }
     if is_descending {
         invert(&mut out[start..]);
     }
 }
 
-fn write_other(value: &Datum, collation: Collation, out: &mut Vec<u8>) {
+fn write_other(value: &Datum, has_highest_nulls: bool, collation: Collation, out: &mut Vec<u8>) {
     match value {
         Datum::Interval(length) => write_integer(length.length_ms(), out),
         Datum::Decimal(Decimal { unscaled, scale }) => {
@@ -68,22 +71,28 @@ fn write_other(value: &Datum, collation: Collation, out: &mut Vec<u8>) {
             }
             out.extend([END, END]);
         }
-        Datum::Array(elements) => write_list(elements.iter(), collation, out),
-        Datum::Map(entries) => {
-            write_list(entries.iter().flat_map(|(key, value)| [key, value]), collation, out)
+        Datum::Array(elements) => write_list(elements.iter(), has_highest_nulls, collation, out),
+        Datum::Map(entries) => write_list(
+            entries.iter().flat_map(|(key, value)| [key, value]),
+            has_highest_nulls,
+            collation,
+            out,
+        ),
+        Datum::Struct(fields) => {
+            write_list(fields.iter().map(|(_, value)| value), has_highest_nulls, collation, out)
         }
-        Datum::Struct(fields) => write_list(fields.iter().map(|(_, value)| value), collation, out),
         _ => unreachable!("`ValueRef` has a variant for every other type"),
     }
 }
 
 fn write_list<'a>(
     values: impl Iterator<Item = &'a Datum>,
+    has_highest_nulls: bool,
     collation: Collation,
     out: &mut Vec<u8>,
 ) {
     for value in values {
-        write(value.into(), false, collation, out);
+        write(value.into(), false, has_highest_nulls, collation, out);
     }
     out.push(END);
 }

@@ -237,6 +237,7 @@ mod tests {
             order: vec![SortKey {
                 column: 1,
                 is_descending: true,
+                has_highest_nulls: false,
                 collation: Collation::CodePoint,
             }],
             offset,

@@ -175,7 +175,7 @@ fn scan_keys(source: &Source, columns: &[ColumnId]) -> Keys {
     keys
 }
 
-fn source_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
+pub(super) fn source_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
     let bounds = match (source.kind, source.format.window) {
         (SourceKind::Stream, _) | (_, None) => 0,
         (_, Some(KeyWindow::Session)) => 2,

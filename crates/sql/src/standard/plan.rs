@@ -341,8 +341,9 @@ pub struct AggregateCall {
     pub fold: Arc<dyn Fold>,
     /// Columns that have the function's parameter types. Empty for `COUNT(*)`.
     pub arguments: Vec<usize>,
-    /// Whether each key of the call's `ORDER BY` is descending. The keys are the last arguments.
-    pub order: Vec<bool>,
+    /// The call's `ORDER BY` clause. Each key's column is an index into `arguments`, which end with
+    /// the keys.
+    pub order: Vec<SortKey>,
     pub rules: Rules,
     /// Whether `fold` can remove a row from its state.
     pub can_retract: bool,

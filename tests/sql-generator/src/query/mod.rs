@@ -25,7 +25,7 @@ use ottla_sim_support::SimRng;
 
 use crate::case::Registry;
 use crate::construct::Construct;
-use crate::dialect::{clause, either, list};
+use crate::dialect::{clause, either, list, sort_order};
 use crate::expression::Column;
 use crate::random::Choices;
 use crate::source::{Kind, Source};
@@ -231,7 +231,7 @@ impl<'a> Generator<'a> {
         let items = self.rng.sample(0..width, width).into_iter().map(|index| {
             let name =
                 if self.rng.one_in(2) { column_name(index) } else { (index + 1).to_string() };
-            name + self.rng.pick(&["", " ASC", " DESC"])
+            name + &sort_order(self.rng)
         });
         let mut text = clause("ORDER BY", items);
         if self.sometimes_uses(2, Construct::Limit) {

@@ -3,7 +3,7 @@
 use super::select::into_query;
 use super::{Generator, Relation, Shape};
 use crate::construct::Construct;
-use crate::dialect::{clause, either};
+use crate::dialect::{clause, either, sort_order};
 use crate::expression::{Column, Expressions};
 use crate::random::Choices;
 use crate::source::Kind;
@@ -85,10 +85,8 @@ impl Generator<'_> {
             identity.retain(|index| !order.contains(index));
             order.extend(identity);
         }
-        let items = order.iter().map(|index| {
-            let direction = if self.rng.one_in(2) { " DESC" } else { self.rng.pick(&["", " ASC"]) };
-            format!("{}{direction}", input.columns[*index].text)
-        });
+        let items =
+            order.iter().map(|index| input.columns[*index].text.clone() + &sort_order(self.rng));
         clause("ORDER BY", items) + &tie_breaker
     }
 }

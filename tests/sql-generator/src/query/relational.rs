@@ -7,7 +7,7 @@ use super::select::into_query;
 use super::{Generator, Relation, Shape, column_name};
 use crate::case::Registry;
 use crate::construct::Construct;
-use crate::dialect::{clause, either};
+use crate::dialect::{clause, either, list, sort_order};
 use crate::expression::{Column, Expressions};
 use crate::random::Choices;
 use crate::source::Kind;
@@ -55,17 +55,64 @@ impl Relational<'_> {
             7 => return self.set_operation(depth, input),
             _ => into_query("SELECT", self.generator.choose_columns(input, Shape::Table)),
         };
+        // The engines can round a mean differently.
+        if query.columns.iter().all(|column| column.kind != Type::Mean) {
+            match self.rng.below(8) {
+                0 => self.distinct_on(&mut query),
+                1 => self.rollup(&mut query),
+                _ => {}
+            }
+        }
         if self.rng.one_in(8) {
             query.text += &self.limit(query.columns.len());
         }
         Some(query)
     }
 
+    /// Keeps the first row for each value of a query's first column.
+    fn distinct_on(&self, query: &mut Relation) {
+        let names = || (0..query.columns.len()).map(column_name);
+        let columns = list(names());
+        let order = list(names().map(|name| name + &sort_order(self.rng)));
+        let rows = format!("FROM ({}) D", query.text);
+        let first = either(
+            &format!("(SELECT DISTINCT ON (C0) {columns} {rows} ORDER BY {order}) D"),
+            &format!(
+                "(SELECT *, ROW_NUMBER() OVER (PARTITION BY C0 ORDER BY {order}) AS N {rows}) WHERE N = 1"
+            ),
+        );
+        query.text = format!("SELECT {columns}{} FROM {first}", either("", ", 0 AS ROWTIME"));
+    }
+
+    /// Counts a query's rows for each prefix of its first two columns.
+    fn rollup(&self, query: &mut Relation) {
+        query.columns.truncate(1 + self.rng.index(2));
+        let width = query.columns.len();
+        let rows = format!("FROM ({}) D", query.text);
+        let branches = (0..=width).map(|length| {
+            let values = list((0..width).map(|index| {
+                let name = column_name(index);
+                if index < length { name } else { format!("NULL AS {name}") }
+            }));
+            let bits = (1 << (width - length)) - 1;
+            let groups = clause("GROUP BY", (0..length).map(column_name));
+            format!("SELECT {values}, COUNT(*) * 4 + {bits} AS C{width} {rows}{groups}")
+        });
+        let union = branches.rev().collect::<Vec<_>>().join(" UNION ALL ");
+        let columns = list((0..width).map(column_name));
+        let count = format!("COUNT(*) * 4 + GROUPING({columns}) AS C{width}");
+        query.text = either(
+            &format!("SELECT {columns}, {count} {rows} GROUP BY ROLLUP ({columns})"),
+            &format!("SELECT *, 0 AS ROWTIME FROM ({union})"),
+        );
+        query.columns.push(Column::new(column_name(width), Type::Bigint));
+        query.estimated_rows = query.estimated_rows * width + 1;
+    }
+
     /// Orders by all columns, so that only equal rows tie.
     fn limit(&self, width: usize) -> String {
         let positions = self.rng.sample(1..=width, width).into_iter();
-        let items =
-            positions.map(|position| format!("{position}{}", self.rng.pick(&["", " DESC"])));
+        let items = positions.map(|position| format!("{position}{}", sort_order(self.rng)));
         let offset = self.rng.pick(&["", "", " OFFSET 2"]);
         format!("{} LIMIT {}{offset}", clause("ORDER BY", items), self.rng.below(12))
     }

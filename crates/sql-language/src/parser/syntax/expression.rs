@@ -327,7 +327,8 @@ pub struct OrderItem {
     pub expression: Expr,
     pub is_descending: bool,
     /// Whether `NULLS FIRST` or `NULLS LAST` makes NULL the highest value instead of the lowest.
-    pub has_highest_nulls: bool,
+    /// Without either, the query's rules decide.
+    pub has_highest_nulls: Option<bool>,
     pub location: Location,
 }
 

@@ -57,6 +57,7 @@ impl Operator for AnalyticCalls {
         let ascending = |column: &usize| SortKey {
             column: *column,
             is_descending: false,
+            has_highest_nulls: false,
             collation: Collation::CodePoint,
         };
         let partition_order: Vec<_> = analytic.partition.iter().map(ascending).collect();

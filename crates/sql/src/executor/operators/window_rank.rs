@@ -173,8 +173,12 @@ mod tests {
     use crate::standard::plan::SortKey;
 
     fn lowest(limit: usize) -> Rank {
-        let order =
-            vec![SortKey { column: VALUE, is_descending: false, collation: Collation::Utf16 }];
+        let order = vec![SortKey {
+            column: VALUE,
+            is_descending: false,
+            has_highest_nulls: false,
+            collation: Collation::Utf16,
+        }];
         Rank {
             partition: vec![KEY, TIME],
             order,

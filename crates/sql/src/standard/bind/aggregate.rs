@@ -1,14 +1,16 @@
-//! Binds `GROUP BY`, aggregate calls and `SELECT DISTINCT`.
+//! Binds aggregations, aggregate calls and `SELECT DISTINCT`.
 
-use super::scope::{Scope, check_scalar};
+use super::grouping::{GROUPING, Groups};
+use super::scope::check_scalar;
 use super::{Binder, Computed, one_time_only};
+use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
 use crate::standard::STANDARD_AGGREGATES;
-use crate::standard::expressions::{columns_of, integer, is_same};
+use crate::standard::expressions::{columns_of, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;
-use crate::standard::plan::{Aggregate, AggregateCall, Windowing};
+use crate::standard::plan::{Aggregate, AggregateCall, SortKey, Windowing};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 use crate::windows::windows;
@@ -22,27 +24,12 @@ pub(super) struct BoundCall {
 }
 
 impl Binder<'_> {
-    /// Resolves the `GROUP BY` clause.
-    pub(super) fn groups(&mut self, query: &Query, scope: Scope<'_>) -> Result<Vec<Expr>> {
-        let mut groups = Vec::new();
-        for group in query.group_by.iter().flatten() {
-            let position = if integer(group).is_some() { scope.item(group)? } else { None };
-            let group = match position {
-                Some(index) => self.copy(&scope.items[index].expression)?,
-                None => self.resolve(group, scope)?,
-            };
-            check_scalar(&group, scope.clause)?;
-            groups.push(group);
-        }
-        Ok(groups)
-    }
-
     /// Adds the aggregation, and rewrites `outputs` to read its columns.
     pub(super) fn aggregate<'e>(
         &mut self,
         input: RelationId,
         window: Option<Windowing>,
-        groups: Vec<Expr>,
+        Groups { expressions, sets }: Groups,
         bounds: &[ColumnId],
         outputs: impl Iterator<Item = &'e mut Expr>,
         location: Location,
@@ -50,10 +37,11 @@ impl Binder<'_> {
         let mut table_error = None;
         let mut computed = Computed::new();
         let mut known = Vec::new();
-        for group in groups {
+        for group in expressions {
             known.push((self.column_for(group.clone(), &mut computed)?, group));
         }
-        let groups = without_duplicates(known.iter().map(|(column, _)| *column).collect());
+        let columns: Vec<_> = known.iter().map(|(column, _)| *column).collect();
+        let mut indicators = Vec::new();
         let mut calls = Vec::new();
         let mut results = Vec::new();
         for output in outputs {
@@ -62,6 +50,17 @@ impl Binder<'_> {
                     return Ok(Some(Expr::Resolved(*column)));
                 }
                 match part {
+                    Expr::Aggregate(call) if call.name == GROUPING => {
+                        let arguments = grouping_arguments(call, &known[..columns.len()])?;
+                        if sets.len() == 1 {
+                            return Ok(Some(Expr::Literal(Datum::Integer(0))));
+                        }
+                        let column =
+                            self.graph.add_column(self.label(part), SqlType::Integer, Role::Plain);
+                        indicators.push((column, arguments));
+                        known.push((column, part.clone()));
+                        Ok(Some(Expr::Resolved(column)))
+                    }
                     Expr::Aggregate(call) => {
                         let bound = self.call(call, self.graph.text(part), &mut computed)?;
                         let column =
@@ -95,12 +94,14 @@ impl Binder<'_> {
             );
         }
         let input = self.compute(input, computed, location)?;
-        let aggregate = Aggregate { groups, calls, window };
-        self.graph.add(
-            Step::Aggregate { aggregate, results, bounds: bounds.to_vec(), table_error },
-            vec![input],
-            location,
-        )
+        let sets: Vec<_> =
+            sets.iter().map(|set| set.iter().map(|index| columns[*index]).collect()).collect();
+        let aggregate = Aggregate { groups: without_duplicates(columns), calls, window };
+        let step = Step::Aggregate { aggregate, results, bounds: bounds.to_vec(), table_error };
+        if sets.len() == 1 {
+            return self.graph.add(step, vec![input], location);
+        }
+        self.aggregate_sets(input, &step, &sets, &indicators, location)
     }
 
     pub(super) fn distinct(
@@ -199,8 +200,8 @@ impl Binder<'_> {
                 );
             }
             for key in self.sort_keys(&call.order_by, computed)? {
+                order.push(SortKey { column: arguments.len(), ..key });
                 arguments.push(key.column);
-                order.push(key.is_descending);
             }
         }
         let mut filter = None;
@@ -222,6 +223,19 @@ impl Binder<'_> {
         };
         Ok(BoundCall { call, result: function.instance.result, table_error })
     }
+}
+
+/// Returns the grouping columns that a call to `GROUPING` names.
+fn grouping_arguments(call: &AggregateExpr, groups: &[(ColumnId, Expr)]) -> Result<Vec<ColumnId>> {
+    let column = |argument: &Expr| {
+        groups.iter().find(|(_, group)| is_same(group, argument)).map(|(column, _)| *column)
+    };
+    let columns: Option<Vec<_>> = call.arguments.iter().map(column).collect();
+    // The result has a bit for each argument, and is not negative.
+    columns.filter(|columns| (1..=31).contains(&columns.len())).ok_or_else(|| {
+        error_at(call.location, "GROUPING needs 1 to 31 expressions of the GROUP BY clause.")
+            .with_state(SqlState::GroupingError)
+    })
 }
 
 pub(super) fn window_clause(query: &Query) -> Result<Option<Windowing>> {

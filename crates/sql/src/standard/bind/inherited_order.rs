@@ -5,9 +5,11 @@
 
 use std::convert::Infallible;
 
+use super::order::has_highest_nulls;
 use crate::parser::syntax::{
     AggregateExpr, Expr, FrameBound, FrameUnit, Location, OrderItem, Over, WindowFrame,
 };
+use crate::rules::Rules;
 use crate::standard::plan::SortKey;
 
 const ORDERED_AGGREGATES: [&str; 2] = ["ARRAY_AGG", "STRING_AGG"];
@@ -23,13 +25,15 @@ const RANK_FUNCTIONS: [&str; 4] = ["CUME_DIST", "DENSE_RANK", "PERCENT_RANK", "R
 pub(super) fn inherit_order(
     expression: &Expr,
     order: &[SortKey],
+    rules: Rules,
     is_grouped: bool,
     location: Location,
 ) -> Expr {
     let item = |key: &SortKey| OrderItem {
         expression: Expr::Resolved(key.column),
         is_descending: key.is_descending,
-        has_highest_nulls: false,
+        has_highest_nulls: (key.has_highest_nulls != has_highest_nulls(rules))
+            .then_some(key.has_highest_nulls),
         location,
     };
     let order: Vec<_> = order.iter().map(item).collect();
@@ -51,7 +55,7 @@ fn ordered_aggregate(call: &AggregateExpr, order: &[OrderItem]) -> Option<Expr> 
         vec![OrderItem {
             expression: call.arguments.first()?.clone(),
             is_descending: false,
-            has_highest_nulls: true,
+            has_highest_nulls: Some(true),
             location: call.location,
         }]
     } else {

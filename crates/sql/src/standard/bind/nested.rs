@@ -285,9 +285,9 @@ impl Binder<'_> {
         let mut results = calls.map(|(name, argument)| {
             Expr::Aggregate(Box::new(AggregateExpr::new(name, Vec::from_iter(argument), location)))
         });
-        let groups = joined.pairs.iter().map(|pair| Expr::Resolved(pair[1])).collect();
+        let groups: Vec<_> = joined.pairs.iter().map(|pair| Expr::Resolved(pair[1])).collect();
         let summary =
-            self.aggregate(joined.rows, None, groups, &[], results.iter_mut(), location)?;
+            self.aggregate(joined.rows, None, groups.into(), &[], results.iter_mut(), location)?;
         let step = JoinStep::new(JoinType::Left, JoinOutput::Pairs, Vec::new())
             .with_identical(joined.pairs.clone());
         joined.outer = self.add_join(step, [joined.outer, summary], location)?;

@@ -113,25 +113,6 @@ impl Binder<'_> {
         Ok((without_duplicates(partition), self.sort_keys(&over.order_by, computed)?))
     }
 
-    /// Returns the columns to sort by. If NULL is to be the highest value, `x IS NULL` precedes `x`.
-    pub(super) fn sort_keys(
-        &mut self,
-        items: &[OrderItem],
-        computed: &mut Computed,
-    ) -> Result<Vec<SortKey>> {
-        let collation = self.graph.planner.rules.collation();
-        let mut keys = Vec::new();
-        for item in items {
-            let is_null =
-                item.has_highest_nulls.then(|| Expr::IsNull(Box::new(item.expression.clone())));
-            for value in is_null.into_iter().chain([item.expression.clone()]) {
-                let column = self.column_for(value, computed)?;
-                keys.push(SortKey { column, is_descending: item.is_descending, collation });
-            }
-        }
-        Ok(keys)
-    }
-
     /// Adds one relation for all calls other than `ROW_NUMBER`.
     fn running_calls(
         &mut self,

@@ -3,7 +3,9 @@
 use ottla_java::similar::nearest;
 
 use super::analytic::WINDOW_FUNCTIONS;
+use super::grouping::GROUPING;
 use super::items::Item;
+use super::order::without_default_nulls;
 use super::{Binder, one_time_only};
 use crate::error::{Error, Result, SqlState, refuse};
 use crate::parser::syntax::CONCATENATION;
@@ -166,6 +168,9 @@ impl Binder<'_> {
             _ if let Some(other) = part.reinterpreted(&self.names(scope)) => {
                 ensure_stack(|| self.resolve(&other, scope)).map(Some)
             }
+            _ if let Some(other) = without_default_nulls(part, self.graph.planner.rules) => {
+                ensure_stack(|| self.resolve(&other, scope)).map(Some)
+            }
             Expr::Column(source, name, location) => {
                 if let Some(field) = scope.field(source.as_deref(), name, *location)? {
                     return Ok(Some(Expr::Resolved(field.column)));
@@ -188,7 +193,7 @@ impl Binder<'_> {
                 let call = Expr::Call("CONCAT".to_owned(), arguments.clone());
                 ensure_stack(|| self.resolve(&call, scope)).map(Some)
             }
-            Expr::Call(name, arguments) if functions.is_aggregate(name) => {
+            Expr::Call(name, arguments) if functions.is_aggregate(name) || name == GROUPING => {
                 let arguments =
                     arguments.iter().map(|argument| ensure_stack(|| self.resolve(argument, scope)));
                 let call =
@@ -220,8 +225,9 @@ impl Binder<'_> {
                     &format!("This use of {name} with an array"),
                     "Use = ANY, <> ALL, or a subquery with UNNEST.",
                 ),
-                "ROLLUP" | "CUBE" | "GROUPING" => {
-                    unsupported(scope.location, name, "Write one query for each grouping.")
+                "ROLLUP" | "CUBE" => {
+                    let construct = format!("{name} in an expression");
+                    unsupported(scope.location, &construct, "Use it as an element of GROUP BY.")
                 }
                 _ => Err(with_location(scope.location, functions.unknown_function_error(name))),
             },

@@ -40,6 +40,7 @@ impl Binder<'_> {
         // The selected expressions, followed by those that only `ORDER BY` uses.
         let mut outputs: Vec<_> = items.iter().map(|item| item.expression.clone()).collect();
         let order = self.order_by(query, scope("ORDER BY"), &mut outputs)?;
+        let distinct_on = self.distinct_on(query, scope("DISTINCT ON"), &order, &mut outputs)?;
 
         let has_aggregate = outputs
             .iter()
@@ -50,10 +51,20 @@ impl Binder<'_> {
         let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
         if self.graph.is_relational() {
             for output in outputs.iter_mut().chain(&mut having) {
-                *output = inherit_order(output, &input_order, is_grouped, location);
+                *output = inherit_order(
+                    output,
+                    &input_order,
+                    self.graph.planner.rules,
+                    is_grouped,
+                    location,
+                );
             }
         }
         if is_grouped {
+            if self.graph.is_relational() {
+                let outputs = outputs.iter_mut().chain(&mut having);
+                self.aggregate_determined_columns(relation, &groups, outputs, location);
+            }
             relation = self.aggregate(
                 relation,
                 window_clause(query)?,
@@ -92,6 +103,11 @@ impl Binder<'_> {
         } else {
             order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect()
         };
+        if !distinct_on.is_empty() {
+            let partition = distinct_on.into_iter().map(|index| columns[index]).collect();
+            relation =
+                self.first_rows(relation, partition, &order, &columns[..items.len()], location)?;
+        }
         if level == Level::Outermost {
             let selected = &mut columns[..items.len()];
             if !self.graph.planner.keeps_intervals {
@@ -129,6 +145,12 @@ impl Binder<'_> {
             return unsupported(item.location, "ORDER BY in a continuous query", TOP_N);
         }
         let (construct, hint) = match query {
+            _ if is_streaming && !query.distinct_on.is_empty() => {
+                ("DISTINCT ON in a continuous query", TOP_N)
+            }
+            _ if query.has_grouping_sets() && (is_streaming || query.window.is_some()) => {
+                ("A grouping set with EMIT or WINDOW", "Write one query for each grouping.")
+            }
             Query { limit: Some(..0), .. } => ("A negative LIMIT", "Use 0 or more."),
             Query { limit: Some(_), .. } if self.graph.form == QueryForm::Final => {
                 ("LIMIT with EMIT FINAL", TOP_N)
@@ -190,45 +212,6 @@ impl Binder<'_> {
             column
         };
         WINDOW_COLUMNS.map(add).to_vec()
-    }
-
-    /// Returns the sort keys as indexes into `outputs`, which gains the unselected expressions.
-    fn order_by(
-        &mut self,
-        query: &Query,
-        scope: Scope<'_>,
-        outputs: &mut Vec<Expr>,
-    ) -> Result<Vec<SortKey>> {
-        let mut keys = Vec::new();
-        let collation = self.graph.planner.rules.collation();
-        for item in &query.order_by {
-            let scope = Scope { location: item.location, ..scope };
-            let column = match scope.item(&item.expression)? {
-                Some(index) => index,
-                None => {
-                    let value = self.resolve(&item.expression, scope)?;
-                    outputs.iter().position(|output| is_same(output, &value)).unwrap_or_else(|| {
-                        outputs.push(value);
-                        outputs.len() - 1
-                    })
-                }
-            };
-            if query.distinct && column >= scope.items.len() {
-                let message = format!(
-                    "With SELECT DISTINCT, ORDER BY can use only selected expressions. Select {}.",
-                    item.expression
-                );
-                return Err(error_at(item.location, message));
-            }
-            let key = SortKey { column, is_descending: item.is_descending, collation };
-            if item.has_highest_nulls {
-                keys.push(SortKey { column: outputs.len(), ..key });
-                let value = self.copy(&outputs[column])?;
-                outputs.push(Expr::IsNull(Box::new(value)));
-            }
-            keys.push(key);
-        }
-        Ok(keys)
     }
 
     /// Adds a relation for the table functions, and rewrites `outputs` to read their results.

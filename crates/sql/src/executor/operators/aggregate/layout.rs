@@ -7,7 +7,7 @@ use super::decimal_sum::DecimalSum;
 use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold};
 use super::value_list::ValueList;
 use super::windows::WindowRules;
-use crate::batch::Batch;
+use crate::batch::{Batch, SortKey};
 use crate::functions::aggregate::Fold;
 use crate::parser::syntax::SourceKind;
 use crate::rules::Rules;
@@ -43,7 +43,7 @@ pub(crate) struct Call {
     pub arguments: Vec<usize>,
     pub filter: Option<usize>,
     /// See [`AggregateCall::order`].
-    order: Vec<bool>,
+    order: Vec<SortKey>,
     rules: Rules,
     /// Whether rows are retracted although the fold cannot remove them.
     must_recompute: bool,

@@ -5,10 +5,10 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::kernels::{Kernel, Update, UpdateResult, heap_bytes};
+use crate::batch::SortKey;
 use crate::datum::Datum;
 use crate::functions::CallResult;
 use crate::functions::aggregate::Fold;
-use crate::rules::Collation;
 use crate::stored::{self, read_value, read_varint, write_varint};
 
 /// Limits the copies of one row, whose weight a join can make arbitrarily large.
@@ -17,8 +17,8 @@ const COPIES_MAX: i64 = 1 << 24;
 /// Keeps the arguments of all rows. Stores their number per row, and an array.
 pub(crate) struct ValueList {
     pub fold: Arc<dyn Fold>,
-    /// Whether each sort key is descending. The keys are the last arguments.
-    pub order: Vec<bool>,
+    /// The sort keys, whose columns are the last arguments.
+    pub order: Vec<SortKey>,
 }
 
 #[derive(Default)]
@@ -49,11 +49,13 @@ impl Arguments {
 
 impl ValueList {
     fn compare(&self, left: &[Datum], right: &[Datum]) -> Ordering {
-        let start = left.len() - self.order.len();
-        let keys = left[start..].iter().zip(&right[start..]).zip(&self.order);
-        let mut orderings = keys.map(|((left, right), is_descending)| {
-            let ordering = Collation::CodePoint.compare(left, right);
-            if *is_descending { ordering.reverse() } else { ordering }
+        let mut orderings = self.order.iter().map(|key| {
+            let (left, right) = (&left[key.column], &right[key.column]);
+            let is_highest = |value: &Datum| key.has_highest_nulls && value.is_null();
+            let ordering = is_highest(left)
+                .cmp(&is_highest(right))
+                .then_with(|| key.collation.compare(left, right));
+            if key.is_descending { ordering.reverse() } else { ordering }
         });
         orderings.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
     }

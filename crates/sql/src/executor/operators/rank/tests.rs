@@ -10,7 +10,12 @@ use crate::rules::Collation;
 use crate::standard::plan::SortKey;
 
 fn lowest(limit: usize) -> Rank {
-    let order = vec![SortKey { column: 2, is_descending: false, collation: Collation::Utf16 }];
+    let order = vec![SortKey {
+        column: 2,
+        is_descending: false,
+        has_highest_nulls: false,
+        collation: Collation::Utf16,
+    }];
     Rank {
         partition: vec![1],
         order,
@@ -73,6 +78,7 @@ fn random_changes_match_a_full_sort() {
             order: vec![SortKey {
                 column: 2,
                 is_descending: rng.one_in(2),
+                has_highest_nulls: false,
                 collation: Collation::Utf16,
             }],
             prefers_later: rng.one_in(2),
