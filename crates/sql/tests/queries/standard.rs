@@ -314,3 +314,25 @@ fn nexmark_queries_are_accepted() {
         assert!(run(&mut engine.clone(), &statement).is_some(), "{statement}");
     }
 }
+
+#[test]
+fn view_that_groups_by_a_primary_key_follows_the_other_columns() {
+    let statement =
+        "CREATE MATERIALIZED VIEW r AS SELECT name, COUNT(*) AS n FROM users GROUP BY id;";
+    let query = run(&mut engine(), statement).expect("a query");
+    let changes = [r#"{"name":"ann"}"#, r#"{"name":"bob"}"#, "{}", ""];
+    let expected = [
+        Some(r#"{"NAME":"ann","N":1}"#),
+        Some(r#"{"NAME":"bob","N":1}"#),
+        Some(r#"{"NAME":null,"N":1}"#),
+        None,
+    ];
+    for (last, row) in expected.into_iter().enumerate() {
+        let records =
+            changes[..=last].iter().map(|value| test_record(&("users", b"\0\0\0\x01", value, 1)));
+        let written = output(&query, records);
+        let (key, value, _) = written.last().expect("a record");
+        assert_eq!(*value, row.map(Bytes::from));
+        assert!(written.iter().all(|(other, ..)| other == key), "{written:?}");
+    }
+}

@@ -4,6 +4,7 @@ use super::scope::{Field, Scope};
 use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
+use crate::functions::time_series::TIME_SERIES;
 use crate::parser::syntax::{Expr, FromSource, Location};
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
 use crate::standard::{error_at, with_location};
@@ -23,7 +24,8 @@ impl Binder<'_> {
         let name = if arrays.len() == 1 { &source.alias } else { "UNNEST" };
         let mut named = Vec::new();
         for array in arrays {
-            named.push((name, self.resolve_scalar(array, scope)?));
+            let array = self.resolve_scalar(array, scope)?;
+            named.push((name, self.time_series(&array)?.unwrap_or(array)));
         }
         if has_ordinality {
             let lengths =
@@ -49,6 +51,22 @@ impl Binder<'_> {
         }
         rename(&mut fields, &source.columns, source.location)?;
         Ok((calls, fields))
+    }
+
+    /// Returns the call for a series whose step is an interval, or a string that spells one.
+    fn time_series(&self, array: &Expr) -> Result<Option<Expr>> {
+        let Expr::Call(name, arguments) = array else { return Ok(None) };
+        let ("ARRAY_SERIES", [start, end, step]) = (&name[..], &arguments[..]) else {
+            return Ok(None);
+        };
+        if !matches!(self.graph.type_of(step)?, Some(SqlType::Interval | SqlType::String)) {
+            return Ok(None);
+        }
+        let bound = |time: &Expr| {
+            let is_date = self.graph.type_of(time)? == Some(SqlType::Date);
+            self.convert(time.clone(), is_date.then_some(&SqlType::Timestamp))
+        };
+        Ok(Some(Expr::call(TIME_SERIES, [bound(start)?, bound(end)?, step.clone()])))
     }
 
     pub(super) fn values(&mut self, rows: &[Vec<Expr>], location: Location) -> Result<Selection> {
