@@ -21,6 +21,8 @@ class Difference:
     ottla: Any
     # The event in which the field differs: Ottla's, unless only Debezium has the event.
     event: Event | None = None
+    # All events of the topic, if the difference is between the tables that two sinks wrote from it.
+    events: tuple[Event, ...] = ()
 
     @property
     def table(self) -> SourceTable | None:

@@ -409,12 +409,24 @@ def undeclared_precision(d: Difference) -> bool:
     return (d.debezium, d.ottla) in [("numeric(38,2)", "numeric"), ("decimal(38,0)", "decimal(65,0)")]
 
 
+def is_reordered_by_delete(d: Difference) -> bool:
+    """Returns true if each sink appended a column when it first saw the field, and only Debezium counted deletes."""
+
+    def added_columns(parts: tuple[str, ...]) -> list[str]:
+        first, *later = (row for event in d.events if event.value for part in parts if (row := event.value["payload"].get(part)))
+        return list(dict.fromkeys(name for row in later for name in row if name not in first))
+
+    by_debezium, by_ottla = added_columns(("before", "after")), added_columns(("after",))
+    created = d.debezium[: len(d.debezium) - len(by_debezium)]
+    return d.debezium == created + by_debezium and d.ottla == created + by_ottla
+
+
 @rule(SINKS, "order|columns/COLUMN|row/COLUMN")
 def columns_of_deletes(d: Difference) -> bool:
     """Debezium alters the table for a delete, which writes none of its columns. Ottla waits for a row that has the field."""
     written = d.event.value["payload"]["after"]
     if d.field == "order":
-        return d.ottla == [name for name in d.debezium if name in written]
+        return d.ottla == [name for name in d.debezium if name in written] or is_reordered_by_delete(d)
     return d.ottla == ABSENT and d.column not in written
 
 

@@ -56,6 +56,6 @@ def compare_topics(scenario: Scenario, workers: list[Worker], report: Report) ->
         report.totals.update(tables=1, rows=len(ottla["rows"]))
         last_write = next(event for event in reversed(events) if event.operation in ("r", "c", "u"))
         rows = zip(debezium.pop("rows"), ottla.pop("rows"), strict=True)
-        yield from (Difference(case, topic, *found, last_write) for found in compare_trees(debezium, ottla))
+        yield from (Difference(case, topic, *found, last_write, tuple(events)) for found in compare_trees(debezium, ottla))
         if debezium["ids"] == ottla["ids"]:
             yield from (Difference(case, topic, *found, last_write) for pair in rows for found in compare_trees(*pair, ("row",)))
