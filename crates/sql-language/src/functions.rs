@@ -322,11 +322,23 @@ impl FunctionRegistry {
 
     /// Returns true if a function with this name exists.
     pub fn is_known(&self, name: &str) -> bool {
+        self.is_in_both_languages(name) || self.postgresql_only(name).is_some()
+    }
+
+    /// Returns true if ksqlDB's language has a function with this name too.
+    pub fn is_in_both_languages(&self, name: &str) -> bool {
         self.scalar.contains_key(name)
-            || self.postgresql_only(name).is_some()
             || self.is_aggregate(name)
             || self.is_table_function(name)
             || HIGHER_ORDER_FUNCTIONS.contains(&name)
+    }
+
+    /// Returns true if a function of [`Rules::Standard`] is replaced under [`Rules::Postgresql`].
+    pub fn differs_in_postgresql(&self, name: &str) -> bool {
+        let has_variant = |rules| {
+            self.variants.iter().any(|(own, layer)| *own == rules && layer.scalar.contains_key(name))
+        };
+        has_variant(Rules::Postgresql) && !has_variant(Rules::Standard)
     }
 
     /// Returns the signature and return type of each overload. The return type is `None` if it

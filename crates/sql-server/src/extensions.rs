@@ -241,7 +241,8 @@ fn add(module: &[u8], functions: &mut FunctionRegistry) -> Result<Vec<String>, S
         let function = parse_declaration(line).ok_or_else(|| {
             format!("section {SECTION}: invalid line {line:?}; expected NAME(TYPE, ...) TYPE")
         })?;
-        if functions.is_known(&function.name) {
+        // In PostgreSQL's language, its own function hides one with the same name.
+        if functions.is_in_both_languages(&function.name) {
             return Err(format!("a function named {} already exists", function.name));
         }
         names.push(function.name.clone());

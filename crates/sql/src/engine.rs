@@ -153,6 +153,8 @@ pub struct RunningQuery {
     pub materialization: Option<Materialization>,
     /// The layout of a standard query, or `None` for a ksqlDB query.
     pub standard: Option<StandardLayout>,
+    /// Present for a stored view whose text has another meaning in a new statement.
+    pub note: Option<String>,
     /// The columns that the query reads from each materialized view.
     used_columns: BTreeMap<String, BTreeSet<String>>,
     /// Whether the query drops rows that are too far behind its watermark.

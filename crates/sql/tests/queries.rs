@@ -16,6 +16,8 @@ mod one_time;
 mod rejected;
 #[path = "queries/standard.rs"]
 mod standard;
+#[path = "queries/stored_views.rs"]
+mod stored_views;
 #[path = "queries/unused_columns.rs"]
 mod unused_columns;
 

@@ -28,7 +28,7 @@ pub(super) const SETTING_RULE: &str = "ineffective-setting";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 35] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 36] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::unreachable_brokers,
@@ -57,6 +57,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 35] = [
     settings::ineffective,
     nodes::certificates,
     groups::stopped,
+    servers::views_with_earlier_rules,
     servers::dropped_rows,
     servers::skipped_records,
     clients::throttled,

@@ -31,9 +31,10 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
         (Datum::Decimal(number), SqlType::Integer | SqlType::Bigint) => {
             integer(number.with_scale(0, Rounding::HalfUp).unscaled.try_into().ok())
         }
+        // A half rounds as in `ROUND`.
         (Datum::Double(number), SqlType::Integer | SqlType::Bigint) => {
             #[expect(clippy::cast_possible_truncation, reason = "a large number saturates")]
-            let rounded = number.round_ties_even() as i128;
+            let rounded = number.round() as i128;
             integer((!number.is_nan()).then_some(rounded))
         }
         // A double has 15 significant digits.

@@ -161,11 +161,6 @@ fn register_arrays(registry: &mut FunctionRegistry) {
     registry.add_strict("ARRAY_UPPER", "ARRAY<T>, INTEGER", "INTEGER", move |arguments| {
         Ok(bound(arguments, array_arg(arguments, 0).len()))
     });
-    registry.add_strict("ARRAY_TO_STRING", "ARRAY<T>, STRING", "STRING", |arguments| {
-        let elements = array_arg(arguments, 0).iter().filter(|element| !element.is_null());
-        let texts: Vec<_> = elements.map(Datum::to_string).collect();
-        Ok(Datum::string(texts.join(string_arg(arguments, 1))))
-    });
     registry.add_table_function(
         "GENERATE_SUBSCRIPTS",
         "ARRAY<T>, INTEGER",
@@ -182,14 +177,6 @@ fn register_arrays(registry: &mut FunctionRegistry) {
             Datum::Struct([("X".into(), value.clone()), ("N".into(), Datum::Integer(index))].into())
         };
         Ok(Datum::array((1..).zip(array_arg(arguments, 0)).map(entry)))
-    });
-    registry.add_strict("STRING_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |arguments| {
-        let text = string_arg(arguments, 0);
-        Ok(match string_arg(arguments, 1) {
-            _ if text.is_empty() => Datum::array([]),
-            "" => Datum::array([Datum::string(text)]),
-            separator => Datum::array(text.split(separator).map(Datum::string)),
-        })
     });
 }
 

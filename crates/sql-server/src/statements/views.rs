@@ -83,6 +83,7 @@ async fn materialized_entry(server: &Server, source: &Source, remote: &[ListedQu
         ("sources", strings(running.into_iter().flat_map(|query| &query.reads))),
         ("statement", Json::text_or_null(metastore.statements.get(&source.name))),
         ("topic", text(&source.format.topic)),
+        ("note", Json::text_or_null(running.and_then(|query| query.note.as_ref()))),
     ];
     match RunningView::find(server, &source.name) {
         Some(view) => members.extend(figures(server, &view, remote).await),

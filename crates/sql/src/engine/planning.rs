@@ -343,6 +343,7 @@ impl Engine {
             explanation: format!("The query cannot run: {error}"),
             materialization: None,
             standard: plan.standard.clone(),
+            note: None,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

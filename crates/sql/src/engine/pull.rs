@@ -142,6 +142,7 @@ impl Engine {
             ),
             materialization: Some(Materialization::for_source(source)),
             standard: None,
+            note: None,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

@@ -231,6 +231,7 @@ impl Engine {
             explanation,
             materialization,
             standard: None,
+            note: None,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

@@ -166,6 +166,7 @@ impl Engine {
             writes: sink.name.clone(),
             explanation,
             materialization,
+            note: None,
             used_columns: used_view_columns(&plan),
             uses_watermark: physical.uses_watermark(),
             standard: Some(layout),

@@ -4,6 +4,7 @@
 //! with standard SQL's expressions and exactly-once processing. `standard::views` rejects a view
 //! that cannot be maintained. `catalog::views` expands a plain view into a `WITH` query.
 
+mod earlier_rules;
 pub(super) mod notices;
 mod replacement;
 mod sink;
@@ -203,7 +204,11 @@ impl Engine {
     fn register_view(&mut self, id: &str, resolved: &ResolvedQuery, sink: &Source) {
         self.remove_replaced_query(&sink.name);
         let is_inferred = |name: &&str| resolved.inferred.iter().any(|topic| topic.name == *name);
+        let has_earlier_rules = self.view_rules() == Rules::Standard;
         let running = self.running.get_mut(id).expect("a query is registered when it is built");
+        if has_earlier_rules {
+            running.note = earlier_rules::note(sink, &resolved.query, &self.functions);
+        }
         running.reads =
             resolved.names().filter(|name| !is_inferred(name)).map(str::to_owned).collect();
     }

@@ -210,6 +210,26 @@ pub(super) fn views_needing_attention(facts: &Facts) -> Vec<Finding> {
     facts.queries.iter().filter_map(finding).collect()
 }
 
+/// Reports the stored views whose text has another meaning in a new statement.
+pub(super) fn views_with_earlier_rules(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| {
+        let view = query.view.as_ref()?;
+        let note = view.materialization.as_ref()?.note.as_ref()?;
+        let (cause, rebuild) = note.split_once(" To rebuild it, ")?;
+        Some(Finding {
+            urgency: Urgency::Info,
+            rule: "view-earlier-rules",
+            subject: Subject::Query(query.id.clone()),
+            summary: format!("maintains the view {} with earlier rules", view.name),
+            cause: cause.to_owned(),
+            impact: "its results are the same as before the upgrade".to_owned(),
+            next_step: format!("for PostgreSQL's results, {rebuild}"),
+            record: None,
+        })
+    };
+    facts.queries.iter().filter_map(finding).collect()
+}
+
 /// Reports the gaps of queries other than views, which are incomplete instead.
 pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
     let finding = |query: &Query| {

@@ -23,6 +23,8 @@ pub struct Materialization {
     pub status: String,
     /// Why the view needs attention.
     pub cause: Option<String>,
+    /// Present if the view's text has another meaning in a new statement.
+    pub note: Option<String>,
     /// Absent if the view's query has been terminated.
     pub query_id: Option<String>,
     pub source_topics: Vec<String>,
@@ -53,6 +55,7 @@ impl View {
             topic,
             status: text(&view["status"]),
             cause: optional("cause"),
+            note: optional("note"),
             query_id: optional("queryId"),
             source_topics: elements(&view["sourceTopics"]).map(text).collect(),
             lag: view["lag"].as_i64(),

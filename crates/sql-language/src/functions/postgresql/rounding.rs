@@ -12,7 +12,8 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     let directions: [(&str, fn(f64) -> f64, Rounding); 4] = [
         ("CEIL", f64::ceil, Rounding::Ceiling),
         ("FLOOR", f64::floor, Rounding::Floor),
-        ("ROUND", f64::round_ties_even, Rounding::HalfUp),
+        // PostgreSQL rounds a double's half to even, but its averages are decimals, and ours are doubles.
+        ("ROUND", f64::round, Rounding::HalfUp),
         ("TRUNC", f64::trunc, Rounding::Down),
     ];
     for (name, round, rounding) in directions {

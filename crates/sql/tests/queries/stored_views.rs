@@ -1,0 +1,87 @@
+//! A view keeps the rules with which it was stored.
+
+use ottla_sql::engine::StatementPlan;
+use ottla_sql::json::Json;
+
+use super::*;
+
+const VIEW: &str = "CREATE MATERIALIZED VIEW r AS
+    SELECT page || visit->os AS joined, CAST(user_id / 2.0 AS INT) AS half FROM clicks;";
+const EARLIER_ROW: &str = r#"{"JOINED":"/a","HALF":1}"#;
+const CURRENT_ROW: &str = r#"{"JOINED":null,"HALF":2}"#;
+
+/// Runs a plan, and returns the view's row for a click without an operating system.
+fn row(engine: &mut Engine, parsed: &Parsed, plan: &StatementPlan) -> String {
+    let executed = engine.execute_plan(parsed, plan).expect("a stored plan");
+    assert_eq!(executed.error, None);
+    let StatementOutcome::Query(query) = executed.outcome else { panic!("no query") };
+    let click = test_record(&("clicks", b"/a", r#"{"user_id": 3}"#, 1));
+    let (_, value, _) = output(&query, [click]).pop().expect("a row");
+    String::from_utf8_lossy(&value.expect("a value")).into_owned()
+}
+
+#[test]
+fn stored_plan_selects_the_rules() {
+    let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
+    let stored = engine().plan(&parsed).expect(VIEW).to_json().to_string();
+    let with_version = |version: u32| {
+        let text = stored.replace(r#""expressions":2"#, &format!(r#""expressions":{version}"#));
+        StatementPlan::from_json(&Json::parse(text.as_bytes()).expect("JSON"))
+    };
+    for (version, expected) in [(1, EARLIER_ROW), (2, CURRENT_ROW)] {
+        let plan = with_version(version).expect("a known version");
+        assert_eq!(row(&mut engine(), &parsed, &plan), expected);
+    }
+    assert!(with_version(3).is_err());
+}
+
+#[test]
+fn stored_view_has_a_note_if_its_text_has_another_meaning() {
+    let note = |select: &str, version: u32| {
+        let statement = format!("CREATE MATERIALIZED VIEW r AS {select};");
+        let parsed = engine().parse(&statement).expect(select).remove(0);
+        let stored = engine().plan(&parsed).expect(select).to_json().to_string();
+        let text = stored.replace(r#""expressions":2"#, &format!(r#""expressions":{version}"#));
+        let plan = StatementPlan::from_json(&Json::parse(text.as_bytes()).expect("JSON"));
+        let mut engine = engine();
+        engine.execute_plan(&parsed, &plan.expect("a plan")).expect(select);
+        engine.running.values().find_map(|query| query.note.clone())
+    };
+    let changed = [
+        ("SELECT page FROM (SELECT page || 'x' AS page FROM clicks) t", "to ||, so"),
+        ("SELECT page, ROUND(AVG(user_id)) AS r FROM clicks GROUP BY page", "CREATE OR REPLACE"),
+        ("SELECT page FROM clicks WHERE page LIKE 'a\\_'", "DROP MATERIALIZED VIEW R;"),
+        ("SELECT page FROM clicks ORDER BY user_id LIMIT 3", "the order of NULL"),
+    ];
+    for (select, expected) in changed {
+        let earlier = note(select, 1).expect(select);
+        assert!(earlier.contains(expected), "{earlier}");
+        assert_eq!(note(select, 2), None);
+    }
+    for select in [
+        "SELECT page, COUNT(*) AS n FROM clicks WHERE page LIKE 'a%' GROUP BY page",
+        "SELECT GREATEST(user_id, 1) AS g FROM clicks ORDER BY user_id NULLS FIRST LIMIT 3",
+    ] {
+        assert_eq!(note(select, 1), None);
+    }
+}
+
+#[test]
+fn view_in_a_queries_file_keeps_its_rules_if_it_has_run() {
+    /// The application ID that release 0.4.0 gives the view.
+    const EARLIER_ID: &str = "PLACEHOLDER";
+    let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
+    let start = |application_id: Option<&str>| {
+        let mut engine = engine();
+        let topic = application_id.map(|id| format!("{id}-ottla-progress-changelog"));
+        engine.topics.extend(topic.map(|name| (name, TopicSize { partitions: 1, replicas: 1 })));
+        engine.select_view_rules(&parsed);
+        let plan = engine.clone().plan(&parsed).expect(VIEW);
+        let id = plan.query.as_ref().and_then(|query| query.application_id.clone());
+        (id.expect("an ID"), row(&mut engine, &parsed, &plan))
+    };
+    assert_eq!(start(Some(EARLIER_ID)), (EARLIER_ID.to_owned(), EARLIER_ROW.to_owned()));
+    let (id, row) = start(None);
+    assert_eq!(row, CURRENT_ROW);
+    assert_eq!(start(Some(&id)), (id, row));
+}
