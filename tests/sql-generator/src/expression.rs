@@ -2,7 +2,7 @@
 
 use ottla_sim_support::SimRng;
 
-use crate::dialect::{each, wrap_for_flink};
+use crate::dialect::{each, either, list, wrap_for_flink};
 use crate::random::Choices;
 use crate::source::COMMON_VALUES;
 use crate::value::Type;
@@ -65,6 +65,21 @@ impl<'a> Expressions<'a> {
 
     pub fn condition(&self) -> String {
         self.predicate(2)
+    }
+
+    /// Returns a condition that compares rows of two or three fields.
+    pub fn row_comparison(&self) -> String {
+        let fields: Vec<_> = (0..self.rng.pick(&[2, 2, 3])).map(|_| self.column()).collect();
+        let left = list(fields.iter().map(|field| self.term(field, 1)));
+        let row = || list(fields.iter().map(|field| self.operand(field.kind, 0)));
+        let operators =
+            ["=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM", "IS NOT DISTINCT FROM", "IN"];
+        let test = match self.rng.pick(&operators) {
+            "IN" => format!("IN ({}({}), ({}))", either("", "VALUES "), row(), row()),
+            operator => format!("{operator} ({})", row()),
+        };
+        // Only a negation distinguishes NULL from false.
+        format!("({}(({left}) {test}))", self.rng.pick(&["", "NOT "]))
     }
 
     /// Returns an expression that is neither a constant nor a plain column.

@@ -59,7 +59,7 @@ impl Relational<'_> {
         if query.columns.iter().all(|column| column.kind != Type::Mean) {
             match self.rng.below(8) {
                 0 => self.distinct_on(&mut query),
-                1 => self.rollup(&mut query),
+                1 | 2 => self.grouping_sets(&mut query),
                 _ => {}
             }
         }
@@ -84,29 +84,44 @@ impl Relational<'_> {
         query.text = format!("SELECT {columns}{} FROM {first}", either("", ", 0 AS ROWTIME"));
     }
 
-    /// Counts a query's rows for each prefix of its first two columns.
-    fn rollup(&self, query: &mut Relation) {
+    /// Counts a query's rows for several sets of its first two columns.
+    fn grouping_sets(&self, query: &mut Relation) {
         query.columns.truncate(1 + self.rng.index(2));
         let width = query.columns.len();
+        let columns = list((0..width).map(column_name));
+        // A set is its value of `GROUPING`, which has a bit for each column that the set lacks.
+        let has = |set: usize, index: usize| set & (1 << (width - 1 - index)) == 0;
+        let members = |set| (0..width).filter(move |index| has(set, *index)).map(column_name);
+        let (sets, grouping): (Vec<usize>, _) = match self.rng.below(3) {
+            0 => {
+                ((0..=width).map(|count| (1 << count) - 1).collect(), format!("ROLLUP ({columns})"))
+            }
+            1 => ((0..1 << width).collect(), format!("CUBE ({columns})")),
+            _ => {
+                // Each column needs a set of its own or with the other, and a set can be repeated.
+                let mut sets = if width == 2 && self.rng.one_in(2) { vec![1, 2] } else { vec![0] };
+                sets.push(self.rng.index(1 << width));
+                let lists = list(sets.iter().map(|set| format!("({})", list(members(*set)))));
+                (sets, format!("GROUPING SETS ({lists})"))
+            }
+        };
         let rows = format!("FROM ({}) D", query.text);
-        let branches = (0..=width).map(|length| {
+        let branches = sets.iter().map(|&set| {
             let values = list((0..width).map(|index| {
                 let name = column_name(index);
-                if index < length { name } else { format!("NULL AS {name}") }
+                if has(set, index) { name } else { format!("NULL AS {name}") }
             }));
-            let bits = (1 << (width - length)) - 1;
-            let groups = clause("GROUP BY", (0..length).map(column_name));
-            format!("SELECT {values}, COUNT(*) * 4 + {bits} AS C{width} {rows}{groups}")
+            let groups = clause("GROUP BY", members(set));
+            format!("SELECT {values}, COUNT(*) * 4 + {set} AS C{width} {rows}{groups}")
         });
-        let union = branches.rev().collect::<Vec<_>>().join(" UNION ALL ");
-        let columns = list((0..width).map(column_name));
+        let union = branches.collect::<Vec<_>>().join(" UNION ALL ");
         let count = format!("COUNT(*) * 4 + GROUPING({columns}) AS C{width}");
         query.text = either(
-            &format!("SELECT {columns}, {count} {rows} GROUP BY ROLLUP ({columns})"),
+            &format!("SELECT {columns}, {count} {rows} GROUP BY {grouping}"),
             &format!("SELECT *, 0 AS ROWTIME FROM ({union})"),
         );
         query.columns.push(Column::new(column_name(width), Type::Bigint));
-        query.estimated_rows = query.estimated_rows * width + 1;
+        query.estimated_rows = (query.estimated_rows + 1) * sets.len();
     }
 
     /// Orders by all columns, so that only equal rows tie.
@@ -150,10 +165,11 @@ impl Relational<'_> {
         for _ in 0..self.rng.pick(&[0, 0, 0, 0, 1, 1, 1, 2]) {
             input = self.join(depth, input)?;
         }
-        if !self.rng.one_in(6) {
-            return Some(self.generator.filter(input));
-        }
-        let mut test = self.subquery_test(depth, &input)?;
+        let mut test = match self.rng.below(6) {
+            0 => self.subquery_test(depth, &input)?,
+            1 => Expressions::new(self.rng, &input.columns).row_comparison(),
+            _ => return Some(self.generator.filter(input)),
+        };
         if self.rng.one_in(3) {
             test += self.rng.pick(&[" AND ", " OR "]);
             test += &Expressions::new(self.rng, &input.columns).condition();
