@@ -40,8 +40,10 @@ impl Parser<'_> {
     }
 
     pub(super) fn query(&mut self) -> Result<Query> {
-        let with =
-            if self.eat_keyword("WITH") { self.list(Self::named_query)? } else { Vec::new() };
+        let has_with = self.eat_keyword("WITH");
+        // `RECURSIVE` can also be the name of a query.
+        let is_recursive = has_with && self.is_identifier(1) && self.eat_keyword("RECURSIVE");
+        let with = if has_with { self.list(Self::named_query)? } else { Vec::new() };
         let mut query = self.set_operations()?;
         let order_by = self.order_by()?;
         let emit = self.emit()?.or(query.emit.take());
@@ -83,6 +85,7 @@ impl Parser<'_> {
             query = select_all(query.location, FromBody::Subquery(Box::new(query)));
         }
         query.with.extend(with);
+        query.is_recursive |= is_recursive;
         if !order_by.is_empty() {
             query.order_by = order_by;
         }
@@ -116,10 +119,6 @@ impl Parser<'_> {
 
     fn named_query(&mut self) -> Result<NamedQuery> {
         let location = self.peek().location;
-        if self.is_keyword(0, "RECURSIVE") && self.is_identifier(1) {
-            let hint = "A WITH query can read only the WITH queries before it.";
-            return Err(self.unsupported(location, "WITH RECURSIVE", hint));
-        }
         let name = self.identifier()?;
         let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
         self.expect_keyword("AS")?;
@@ -128,6 +127,11 @@ impl Parser<'_> {
             self.eat_keyword("MATERIALIZED");
         }
         let query = self.parenthesized_query()?;
+        if let Some(clause) = ["SEARCH", "CYCLE"].into_iter().find(|word| self.is_keyword(0, word))
+        {
+            let hint = "Collect each row's path in a column.";
+            return Err(self.unsupported(self.peek().location, clause, hint));
+        }
         Ok(NamedQuery { name, columns, query, location, is_view: false })
     }
 

@@ -1,31 +1,25 @@
 //! Finds the sources and the constructs that a parsed query uses.
 
+mod references;
+
 use super::syntax::{
-    Emit, Expr, FromBody, FromSource, JoinClause, JoinForm, Location, Query, SelectItem,
+    Emit, Expr, FromBody, FromSource, JoinClause, JoinForm, Location, NamedQuery, Query, SelectItem,
 };
 
 impl Query {
     /// Returns the name of every stream and table that the query reads, at any depth and in the
     /// order of the text. Each name occurs once. Names that refer to `WITH` queries are omitted.
     pub fn sources(&self) -> impl Iterator<Item = &str> {
-        let mut sources = Vec::new();
-        self.collect_sources(&mut Vec::new(), &mut sources);
         let mut seen = std::collections::BTreeSet::new();
-        sources.into_iter().filter(move |name| seen.insert(*name))
+        let names = self.references().into_iter().map(|reference| reference.name);
+        names.filter(move |name| seen.insert(*name))
     }
 
-    /// Authorization depends on this function, so it must scope `WITH` names as the planner does.
-    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
-        let outer = defined.len();
-        for named in &self.with {
-            named.query.collect_sources(defined, sources);
-            defined.push(&named.name);
-        }
-        for input in self.inputs() {
-            input.collect_sources(defined, sources);
-        }
-        collect_subquery_sources(self.expressions(), defined, sources);
-        defined.truncate(outer);
+    /// Splits the `WITH` clause into the queries that can read only those before them, and the
+    /// queries of `WITH RECURSIVE`, which can read all. The definitions of views precede the others.
+    pub fn with_queries(&self) -> (&[NamedQuery], &[NamedQuery]) {
+        let ordered = self.with.iter().take_while(|named| named.is_view || !self.is_recursive);
+        self.with.split_at(ordered.count())
     }
 
     /// Returns true if ksqlDB's grammar cannot express the query.
@@ -148,47 +142,6 @@ impl JoinForm {
             Self::Natural => Some("NATURAL JOIN"),
             Self::Cross => Some("CROSS JOIN"),
             Self::Comma => Some("A comma join"),
-        }
-    }
-}
-
-fn collect_subquery_sources<'q>(
-    expressions: impl IntoIterator<Item = &'q Expr>,
-    defined: &mut Vec<&'q str>,
-    sources: &mut Vec<&'q str>,
-) {
-    for expression in expressions {
-        expression.visit(&mut |part| {
-            if let Expr::Subquery(subquery) = part {
-                subquery.query.collect_sources(defined, sources);
-            }
-        });
-    }
-}
-
-impl FromSource {
-    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
-        match &self.body {
-            FromBody::Named if !defined.contains(&&self.name[..]) => sources.push(&self.name),
-            FromBody::Named | FromBody::Absent => {}
-            FromBody::Subquery(query) => query.collect_sources(defined, sources),
-            FromBody::Set(_, branches) => {
-                branches.iter().for_each(|branch| branch.collect_sources(defined, sources));
-            }
-            FromBody::Windows(function) => {
-                function.input.collect_sources(defined, sources);
-                let values = function.partition_by.iter().chain([&function.time]);
-                collect_subquery_sources(values, defined, sources);
-            }
-            FromBody::Values(rows) => {
-                collect_subquery_sources(rows.iter().flatten(), defined, sources)
-            }
-            FromBody::Unnest { arrays, .. } => collect_subquery_sources(arrays, defined, sources),
-            FromBody::Joined(first, joins) => {
-                first.collect_sources(defined, sources);
-                joins.iter().for_each(|join| join.source.collect_sources(defined, sources));
-                collect_subquery_sources(joins.iter().map(|join| &join.on), defined, sources);
-            }
         }
     }
 }

@@ -384,8 +384,9 @@ impl Query {
             Some(duration) if is_exact => format!(" {keywords} {duration} MILLISECONDS"),
             _ => String::new(),
         };
+        let keywords = if self.is_recursive { "WITH RECURSIVE" } else { "WITH" };
         for (index, named) in self.with.iter().enumerate() {
-            let separator = if index == 0 { "WITH" } else { "," };
+            let separator = if index == 0 { keywords } else { "," };
             write!(f, "{separator} {}{} AS ", quoted(&named.name), column_names(&named.columns))?;
             named.query.print_nested(f)?;
             f.write_str("\n")?;

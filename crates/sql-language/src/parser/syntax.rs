@@ -153,6 +153,16 @@ pub struct NamedQuery {
     pub is_view: bool,
 }
 
+/// A place where a query reads a name that it does not define.
+#[derive(Clone, Copy, Debug)]
+pub struct Reference<'q> {
+    pub name: &'q str,
+    pub location: Location,
+    /// The outermost enclosing construct that needs all rows of the name before it has a result,
+    /// such as "an outer join". A recursive query cannot read itself there.
+    pub barrier: Option<&'static str>,
+}
+
 /// A `JOIN` clause, which joins a source to the preceding sources.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinClause {
@@ -235,6 +245,8 @@ pub struct Query {
     pub location: Location,
     /// The `WITH` clause. Each query can read the queries before it.
     pub with: Vec<NamedQuery>,
+    /// `WITH RECURSIVE`, in which each query but a view's can also read itself and those after it.
+    pub is_recursive: bool,
     /// `SELECT DISTINCT`
     pub distinct: bool,
     /// The expressions of `SELECT DISTINCT ON`, for which `distinct` is false.

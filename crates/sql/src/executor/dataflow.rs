@@ -259,7 +259,7 @@ impl StepContext<'_> {
             Action::Union => context.emit(batch),
             Action::Send(shuffle) => self.host.send(*shuffle, batch, known_at),
             Action::Output => self.host.output(batch),
-            Action::Scan(_) | Action::SingleRow | Action::Receive => {
+            Action::Scan(_) | Action::SingleRow | Action::TermInput(_) | Action::Receive => {
                 unreachable!("rows enter the stage at this step")
             }
         }

@@ -41,6 +41,9 @@ impl PhysicalPlan {
                 write!(f, " [from {}]", list(step.inputs.iter().map(|input| input + 1)))?;
             }
             writeln!(f)?;
+            if let Some(term) = &step.term {
+                term.to_string().lines().skip(1).try_for_each(|line| writeln!(f, "    {line}"))?;
+            }
             if let Some(state) = &step.state {
                 writeln!(f, "      State: {}", state.description)?;
             }
@@ -123,6 +126,17 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
         }
         Operation::TableFunctions(_) => "Apply table functions".to_owned(),
         Operation::Union => "Union".to_owned(),
+        Operation::Recursion(recursion) => {
+            let rows = if recursion.is_all { "rows" } else { "distinct rows" };
+            format!("Repeat these steps while they add {rows}")
+        }
+        Operation::TermInput(index) => {
+            let columns = list(node.columns.iter().map(|(name, _)| name));
+            match index {
+                0 => format!("Read the newest rows ({columns})"),
+                _ => format!("Read input {} ({columns})", index + 1),
+            }
+        }
         Operation::NumberCopies => "Give each copy of a row a key".to_owned(),
         Operation::SpreadCopies => "Limit the copies of a row per transaction".to_owned(),
         Operation::Aggregate(aggregate) => describe_aggregate(aggregate, input(0)),
@@ -250,7 +264,13 @@ fn describe_join(join: &Join, name: &str, left: &Columns, right: &Columns) -> St
 
 fn describe_order(order: &[SortKey], input: &Columns) -> String {
     let sort_key = |key: &SortKey| {
-        format!("{}{}", input[key.column].0, if key.is_descending { " DESC" } else { "" })
+        let words = match (key.is_descending, key.has_highest_nulls) {
+            (false, true) => "",
+            (false, false) => " NULLS FIRST",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+        };
+        format!("{}{words}", input[key.column].0)
     };
     list(order.iter().map(sort_key))
 }

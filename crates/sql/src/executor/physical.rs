@@ -5,6 +5,8 @@
 //! stateful operators share one more stage, whose number of tasks never changes. When two of them
 //! need different partitioning, that stage sends rows to itself.
 
+use std::sync::Arc;
+
 use super::distribution::ResultPartitioner;
 use super::operator::OperatorFactory;
 use super::placement::place;
@@ -59,6 +61,8 @@ pub(super) struct Step {
     pub columns: Columns,
     pub description: String,
     pub state: Option<StepState>,
+    /// The plan that a recursion runs in each iteration.
+    pub term: Option<Arc<PhysicalPlan>>,
     /// Whether the step's operator, or any later one, depends on the progress of its inputs.
     pub needs_progress: bool,
     /// Whether the step's operator depends on the watermark.
@@ -80,6 +84,8 @@ pub(super) enum Action {
     /// One row without columns. A continuous query gets it at every start, in the task for the
     /// empty key.
     SingleRow,
+    /// In a recursive term, the rows of the recursion's input with this index.
+    TermInput(usize),
     Run(OperatorFactory),
     /// Passes on the rows of all inputs.
     Union,

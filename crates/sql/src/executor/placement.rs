@@ -5,12 +5,14 @@
 
 mod steps;
 
+use std::sync::Arc;
+
 use super::distribution::{ResultPartitioner, TrackedKey};
 use super::explain::column_names;
 use super::operator::OperatorFactory;
 use super::operators::{
     aggregate, analytic, copies, first_row, hash_join, interval_join, join, latest, lookup, once,
-    over, rank, stateless, upserts, window_rank, windows,
+    over, rank, recursion, stateless, upserts, window_rank, windows,
 };
 use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
@@ -20,8 +22,8 @@ use crate::parser::syntax::{JoinType, SourceKind};
 use crate::plan::TABLE_FIRST;
 use crate::planner::TableFunctionCall;
 use crate::standard::plan::{
-    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm, QueryMode, Rank, Scalar,
-    Scan, TimeBounds, Windows,
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm, QueryMode, Rank,
+    Recursion, Scalar, Scan, TimeBounds, Windows,
 };
 use crate::types::Columns;
 
@@ -75,12 +77,19 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
             columns: Vec::new(),
         },
     };
+    let keeps_history =
+        !settings.get(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"));
+    Ok(add_steps(plan, physical, keeps_history))
+}
+
+/// Completes a physical plan that has only its settings.
+fn add_steps(plan: &Plan, physical: PhysicalPlan, keeps_history: bool) -> PhysicalPlan {
     let mut placement = Placement {
         plan,
         physical,
         placed: Vec::new(),
         namespaces: 0,
-        keeps_history: !settings.get(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true")),
+        keeps_history,
         is_time_ordered: false,
     };
     for (id, is_looked_up) in looked_up_nodes(plan).into_iter().enumerate() {
@@ -98,7 +107,7 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
     for (step, needs_progress) in physical.steps.iter_mut().zip(needs_progress) {
         step.needs_progress = needs_progress;
     }
-    Ok(physical)
+    physical
 }
 
 /// Returns the watermark delay. A window applies its `GRACE PERIOD` itself, so it needs no delay, but
@@ -141,6 +150,8 @@ impl<'a> Placement<'a> {
             }
             Operation::TableFunctions(calls) => self.table_functions(node, calls),
             Operation::Union => self.union(node),
+            Operation::Recursion(recursion) => self.recursion(node, recursion),
+            Operation::TermInput(index) => self.add_node(node, Action::TermInput(*index), &[]),
             Operation::Aggregate(aggregate) => self.aggregate(node, aggregate),
             Operation::Join(join) => self.join(node, join),
             Operation::Lookup(join, lag_ms) => self.lookup(node, join, *lag_ms),
@@ -251,6 +262,17 @@ impl<'a> Placement<'a> {
             steps.push(if stays { input.step } else { self.shuffle(&input, None, None).step });
         }
         self.add_node(node, Action::Union, &steps)
+    }
+
+    fn recursion(&mut self, node: &Node, spec: &Recursion) -> Placed {
+        let logical = Plan { nodes: spec.term.clone(), ..self.plan.clone() };
+        let empty = PhysicalPlan { steps: Vec::new(), topics: Vec::new(), ..self.physical.clone() };
+        let term = Arc::new(add_steps(&logical, empty, self.keeps_history));
+        let inputs: Vec<_> = node.inputs.iter().map(|input| self.placed[*input].step).collect();
+        let operator = recursion::recursion(Arc::clone(&term), inputs.len(), spec.is_all);
+        let placed = self.add_node(node, Action::Run(operator), &inputs);
+        self.physical.steps[placed.step].term = Some(term);
+        placed
     }
 
     fn aggregate(&mut self, node: &Node, spec: &Aggregate) -> Placed {

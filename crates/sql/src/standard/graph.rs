@@ -107,6 +107,14 @@ pub(super) enum Step {
     TableFunctions(Vec<TableFunction>),
     /// Maps each output column to a column of every input.
     Union(BTreeMap<ColumnId, Vec<ColumnId>>),
+    /// The rows that the previous iteration of a [`Step::Recursion`] has added.
+    WorkingTable(Vec<ColumnId>),
+    /// A recursive query, whose inputs are its initial term, its working table and its recursive
+    /// term. `outputs` is as for a union.
+    Recursion {
+        outputs: BTreeMap<ColumnId, Vec<ColumnId>>,
+        is_all: bool,
+    },
     /// Grouping columns keep their IDs. `results` has a column for each call.
     Aggregate {
         aggregate: Aggregate,
@@ -328,13 +336,17 @@ impl<'p> Graph<'p> {
         }
         let inherited = read().flat_map(|input| input.columns.iter().copied());
         let columns = match &step {
-            Step::Scan(_, columns) => columns.iter().copied().collect(),
+            Step::Scan(_, columns) | Step::WorkingTable(columns) => {
+                columns.iter().copied().collect()
+            }
             Step::Reference(renamed) => renamed.values().copied().collect(),
             Step::Compute(values) => inherited.chain(values.keys().copied()).collect(),
             Step::TableFunctions(calls) => {
                 inherited.chain(calls.iter().map(|call| call.result)).collect()
             }
-            Step::Union(columns) => columns.keys().copied().collect(),
+            Step::Union(outputs) | Step::Recursion { outputs, .. } => {
+                outputs.keys().copied().collect()
+            }
             Step::Aggregate { aggregate, results, bounds, .. } => {
                 aggregate.groups.iter().chain(results).chain(bounds).copied().collect()
             }
@@ -371,6 +383,21 @@ impl<'p> Graph<'p> {
             }
         }
         reached.into_iter().collect()
+    }
+
+    /// Returns the relations that a recursion computes in each iteration: its working table, and
+    /// those that depend on it. Returns none for any other step.
+    pub fn iterated(&self, id: RelationId) -> BTreeSet<RelationId> {
+        let Relation { step: Step::Recursion { .. }, inputs, .. } = &self.relations[id] else {
+            return BTreeSet::new();
+        };
+        let mut iterated = BTreeSet::from([inputs[1]]);
+        for id in self.reachable_from(inputs[2]) {
+            if self.relations[id].inputs.iter().any(|input| iterated.contains(input)) {
+                iterated.insert(id);
+            }
+        }
+        iterated
     }
 
     /// Returns the columns of enclosing queries that a relation or its inputs read.

@@ -98,7 +98,11 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
             Step::Scan(source, columns) => scan_keys(source, columns),
             // The rows of a one-time query never change, so nothing else needs to identify them.
             _ if !graph.is_continuous() => Keys::default(),
-            Step::SingleRow | Step::Union(_) | Step::Analytic { .. } => Keys::default(),
+            Step::SingleRow
+            | Step::Union(_)
+            | Step::WorkingTable(_)
+            | Step::Recursion { .. }
+            | Step::Analytic { .. } => Keys::default(),
             Step::Reference(renamed) => reference_keys(graph, relation, renamed, input(0)),
             Step::TableFunctions(_) if relation.kind == SourceKind::Table => Keys::default(),
             Step::Windows { windows, bounds, .. } if relation.kind == SourceKind::Table => {

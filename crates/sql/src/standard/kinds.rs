@@ -78,13 +78,17 @@ fn derive_timing(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> R
             let times = columns.iter().copied().filter(is_time).chain([TIMESTAMP]);
             timing.times = times.map(|column| (column, Time::new(columns[0], 0))).collect();
         }
-        Step::SingleRow => timing.times = [(TIMESTAMP, Time::new(TIMESTAMP, 0))].into(),
+        Step::SingleRow | Step::WorkingTable(_) => {
+            timing.times = [(TIMESTAMP, Time::new(TIMESTAMP, 0))].into();
+        }
         Step::TableFunctions(_) | Step::Analytic { .. } => {}
         Step::Reference(renamed) => {
             let outputs = renamed.iter().map(|(old, new)| (*new, vec![*old])).collect();
             return Ok(Timing::from_union(&inputs, &outputs));
         }
-        Step::Union(outputs) => return Ok(Timing::from_union(&inputs, outputs)),
+        Step::Union(outputs) | Step::Recursion { outputs, .. } => {
+            return Ok(Timing::from_union(&inputs, outputs));
+        }
         Step::Join(_) => return join::derive(graph, id, timings),
         // Only `WITHIN` computes a time, which is the latest of several.
         Step::Compute(values) => {

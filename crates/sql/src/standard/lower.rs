@@ -12,8 +12,8 @@ use super::graph::{
 };
 use super::keys::Keys;
 use super::plan::{
-    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Over, OverCall, QueryMode, Rank, Scalar,
-    Scan, TimeColumn, Windowing, Windows,
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Over, OverCall, QueryMode, Rank,
+    Recursion, Scalar, Scan, TimeColumn, Windowing, Windows,
 };
 use super::result::ResultLayout;
 use crate::datum::Datum;
@@ -29,16 +29,11 @@ pub(super) fn lower(
     needed: &[BTreeSet<ColumnId>],
     result: &ResultLayout,
 ) -> Result<Vec<Node>> {
-    let mut builder = PlanBuilder { graph, keys, needed, nodes: Vec::new() };
-    let mut lowered: BTreeMap<RelationId, Rows> = BTreeMap::new();
-    for &id in relations {
-        let inputs = graph.relations[id].inputs.iter().map(|input| lowered[input].clone());
-        let rows = builder.step(id, inputs.collect())?;
-        let mut rows = builder.filter(rows)?;
-        if !rows.pending.is_empty() && graph.readers(relations, id).len() > 1 {
-            rows = builder.narrow(&rows)?;
-        }
-        lowered.insert(id, rows);
+    let mut builder = PlanBuilder { graph, relations, keys, needed, nodes: Vec::new() };
+    let iterated: BTreeSet<_> = relations.iter().flat_map(|id| graph.iterated(*id)).collect();
+    let mut lowered = Lowered::new();
+    for &id in relations.iter().filter(|id| !iterated.contains(id)) {
+        lowered.insert(id, builder.relation(id, &lowered)?);
     }
     let mut rows = lowered[&result.relation].clone();
     rows.pending.extend(result.constant_key.map(|id| (id, Expr::Literal(Datum::Integer(0)))));
@@ -52,12 +47,11 @@ pub(super) fn lower(
     if graph.is_view() {
         builder.add_copies(last, result);
     }
-    if !graph.is_continuous() {
-        // Each operator of a one-time query emits only final rows.
-        builder.nodes.iter_mut().for_each(|node| node.kind = SourceKind::Stream);
-    }
-    Ok(builder.nodes)
+    Ok(builder.finish())
 }
+
+/// The relations that have nodes.
+type Lowered = BTreeMap<RelationId, Rows>;
 
 /// A relation in terms of a node.
 #[derive(Clone)]
@@ -72,14 +66,42 @@ struct Rows {
 
 struct PlanBuilder<'b> {
     graph: &'b Graph<'b>,
+    relations: &'b [RelationId],
     keys: &'b [Keys],
     needed: &'b [BTreeSet<ColumnId>],
     nodes: Vec<Node>,
 }
 
 impl PlanBuilder<'_> {
+    fn relation(&mut self, id: RelationId, lowered: &Lowered) -> Result<Rows> {
+        let relation = &self.graph.relations[id];
+        let rows = match &relation.step {
+            Step::Recursion { outputs, is_all } => self.recursion(id, outputs, *is_all, lowered)?,
+            _ => {
+                self.step(id, relation.inputs.iter().map(|input| lowered[input].clone()).collect())?
+            }
+        };
+        let rows = self.filter(rows)?;
+        if !rows.pending.is_empty() && self.graph.readers(self.relations, id).len() > 1 {
+            return self.narrow(&rows);
+        }
+        Ok(rows)
+    }
+
+    fn finish(mut self) -> Vec<Node> {
+        if !self.graph.is_continuous() {
+            // Each operator of a one-time query emits only final rows.
+            self.nodes.iter_mut().for_each(|node| node.kind = SourceKind::Stream);
+        }
+        self.nodes
+    }
+
     fn step(&mut self, id: RelationId, mut inputs: Vec<Rows>) -> Result<Rows> {
         Ok(match &self.graph.relations[id].step {
+            Step::Recursion { .. } => unreachable!("a recursion lowers its own inputs"),
+            Step::WorkingTable(columns) => {
+                self.add(id, Operation::TermInput(0), Vec::new(), columns.clone())
+            }
             Step::Scan(source, all) => {
                 let mut read = self.needed_before_filter(id);
                 if source.kind == SourceKind::Table {
@@ -144,6 +166,39 @@ impl PlanBuilder<'_> {
                 self.add(id, Operation::Analytic(analytic), vec![node], layout)
             }
         })
+    }
+
+    /// Adds a recursion. The relations that it iterates become a separate plan, and all others that
+    /// they read become its inputs.
+    fn recursion(
+        &mut self,
+        id: RelationId,
+        outputs: &BTreeMap<ColumnId, Vec<ColumnId>>,
+        is_all: bool,
+        lowered: &Lowered,
+    ) -> Result<Rows> {
+        let relations = &self.graph.relations;
+        let [initial, _, recursive] = relations[id].inputs[..] else {
+            unreachable!("a recursion has three inputs")
+        };
+        let layout = |input: usize| outputs.values().map(|columns| columns[input]).collect();
+        let mut inputs = vec![self.project(&lowered[&initial], layout(0))?.node];
+        let iterated = self.graph.iterated(id);
+        let read = iterated.iter().flat_map(|id| &relations[*id].inputs).chain([&recursive]);
+        let mut term = Self { nodes: Vec::new(), ..*self };
+        let mut in_term = Lowered::new();
+        for &input in read.copied().collect::<BTreeSet<_>>().difference(&iterated) {
+            let rows = self.narrow(&lowered[&input])?;
+            let operation = Operation::TermInput(inputs.len());
+            in_term.insert(input, term.add(input, operation, Vec::new(), rows.layout));
+            inputs.push(rows.node);
+        }
+        for id in iterated {
+            in_term.insert(id, term.relation(id, &in_term)?);
+        }
+        term.project(&in_term[&recursive], layout(2))?;
+        let operation = Operation::Recursion(Recursion { term: term.finish(), is_all });
+        Ok(self.add(id, operation, inputs, outputs.keys().copied().collect()))
     }
 
     /// Adds the last node of a view whose result can have any number of copies of a row.

@@ -126,6 +126,10 @@ pub enum Operation {
     TableFunctions(Vec<TableFunctionCall>),
     /// All rows of all inputs, which have the same column types.
     Union,
+    Recursion(Recursion),
+    /// In a [recursive term](Recursion::term), the rows of the recursion's input with this index.
+    /// After the first iteration, input 0 has the rows that the previous iteration has added.
+    TermInput(usize),
     Aggregate(Aggregate),
     /// A join that follows the changes of both inputs.
     Join(Join),
@@ -221,6 +225,16 @@ pub struct Scan {
     /// index after the last is a `BOOLEAN` that says whether the record has a value. A stream's
     /// records without a value are skipped unless the scan includes it.
     pub columns: Vec<usize>,
+}
+
+/// Produces the rows of its first input, and then runs a term on the newest rows until it adds none.
+/// Any other inputs are the same in each iteration. Only a one-time query has it.
+#[derive(Clone)]
+pub struct Recursion {
+    /// The nodes of a separate plan without scans, whose result has the columns of the first input.
+    pub term: Vec<Node>,
+    /// Whether a row is added even if it equals an earlier row.
+    pub is_all: bool,
 }
 
 /// Produces the grouping columns, the results of the calls and, if it assigns windows, their bounds.

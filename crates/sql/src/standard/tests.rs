@@ -189,7 +189,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT x FROM s LIMIT 1, 2 => 1:24: LIMIT offset, count
          SELECT * FROM a, b => 1:18: A comma join
          SELECT * FROM a JOIN b USING (id) => 1:22: JOIN ... USING
-         WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 1:6: WITH RECURSIVE
+         WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 1:16: WITH RECURSIVE
          SELECT * FROM TABLE(TUMBLE(TABLE s)) => 1:15: TABLE(TUMBLE
          SELECT * FROM s JOIN s t ON s.x = t.x => 1:22: A stream-stream JOIN
          SELECT * FROM s ORDER BY x => 1:26: ORDER BY in a continuous query

@@ -8,6 +8,7 @@ mod client;
 mod deployment;
 mod materialized;
 mod pipelines;
+mod recursion;
 mod simulation;
 mod stores;
 mod topics;

@@ -98,6 +98,8 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             Operation::Aggregate(aggregate) => input_column(*aggregate.groups.get(index)?),
             Operation::Union => Some(inputs().any(|input| input[index])),
             Operation::SingleRow
+            | Operation::Recursion(_)
+            | Operation::TermInput(_)
             | Operation::NumberCopies
             | Operation::SpreadCopies
             | Operation::Filter(_)

@@ -22,15 +22,19 @@ impl HeldRows {
         // The source records are gone by the time that these rows are processed.
         batch.origins = Vec::new();
         self.rows += batch.len();
-        self.bytes += batch.memory_bytes();
+        self.bytes += held_bytes(&batch);
         self.batches.push_back(batch);
     }
 
     pub fn pop(&mut self) -> Option<Batch> {
         let batch = self.batches.pop_front()?;
         self.rows -= batch.len();
-        self.bytes -= batch.memory_bytes();
+        self.bytes -= held_bytes(&batch);
         Some(batch)
+    }
+
+    pub fn batches(&self) -> impl Iterator<Item = &Batch> {
+        self.batches.iter()
     }
 
     pub fn rows(&self) -> usize {
@@ -58,6 +62,11 @@ impl HeldRows {
         all.columns = vectors.into_iter().map(Arc::new).collect();
         all
     }
+}
+
+/// Returns a batch's memory with its fixed overhead, which exceeds that of a few rows.
+fn held_bytes(batch: &Batch) -> usize {
+    batch.memory_bytes() + size_of::<Batch>() + batch.columns.len() * size_of::<Vector>()
 }
 
 /// Returns the most memory that a copy of one of the rows allocates for its values' content.

@@ -14,6 +14,7 @@ pub(super) mod lookup;
 pub(super) mod once;
 pub(super) mod over;
 pub(super) mod rank;
+pub(super) mod recursion;
 pub(super) mod stateless;
 #[cfg(test)]
 pub(super) mod table_testing;

@@ -164,6 +164,7 @@ impl<'a> Placement<'a> {
             columns: columns.clone(),
             description,
             state: None,
+            term: None,
             needs_progress: false,
             uses_watermark: false,
             follows_first_input: false,

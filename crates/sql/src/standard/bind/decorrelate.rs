@@ -270,6 +270,8 @@ impl Binder<'_> {
             Step::Scan(..)
             | Step::SingleRow
             | Step::Union(_)
+            | Step::WorkingTable(_)
+            | Step::Recursion { .. }
             | Step::Join(_)
             | Step::Over { .. } => {
                 unreachable!("a relational query has no such step with one input")

@@ -14,11 +14,13 @@ mod lists;
 mod nested;
 mod order;
 mod over;
+mod recursive;
 mod scope;
 mod select;
 mod set;
 mod subquery;
 mod time;
+mod with;
 
 use std::collections::BTreeMap;
 
@@ -123,30 +125,7 @@ impl Binder<'_> {
         outer_fields: &[Field],
     ) -> Result<Selection> {
         let outer = self.named.len();
-        for (index, named) in query.with.iter().enumerate() {
-            let mut earlier = query.with[..index].iter();
-            if earlier.any(|other| other.name == named.name && !other.is_view) {
-                return Err(error_at(
-                    named.location,
-                    format!("WITH defines {} twice.", named.name),
-                ));
-            }
-            let is_known = self.graph.planner.catalog.sources.contains_key(&named.name)
-                || self.named.iter().any(|(name, _)| *name == named.name);
-            if !is_known && named.query.sources().any(|name| name == named.name) {
-                let hint = format!("{} can read only the WITH queries before it.", named.name);
-                return super::unsupported(named.location, "A recursive WITH query", &hint);
-            }
-            let mut selection = self.query(&named.query, Level::Subquery).map_err(|error| {
-                if named.is_view {
-                    error.context(&format!("In the definition of view {}: ", named.name))
-                } else {
-                    error
-                }
-            })?;
-            selection.rename(&named.columns, named.location)?;
-            self.named.push((named.name.clone(), selection));
-        }
+        self.with_clause(query)?;
         let selection = ensure_stack(|| self.select(query, level, outer_fields));
         self.named.truncate(outer);
         selection

@@ -46,6 +46,9 @@ impl Binder<'_> {
             .iter()
             .chain(&having)
             .any(|output| output.any(&|part| matches!(part, Expr::Aggregate(_))));
+        if has_aggregate {
+            self.check_aggregated_inputs(query.inputs())?;
+        }
         let has_one_group =
             having.is_some() && query.window.is_none() && self.graph.is_relational();
         let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
@@ -135,7 +138,7 @@ impl Binder<'_> {
     }
 
     /// Rejects the clauses that the query's mode or level does not allow.
-    fn check_clauses(&self, query: &Query, level: Level) -> Result<()> {
+    pub(super) fn check_clauses(&self, query: &Query, level: Level) -> Result<()> {
         const TOP_N: &str = "Keep the top rows with ROW_NUMBER, or use a SELECT or a materialized view without EMIT.";
         const MOVE: &str = "Move it to the outermost SELECT.";
         let is_streaming = !self.graph.is_relational();

@@ -91,15 +91,7 @@ impl Binder<'_> {
         let keeps_time = operator == SetOperator::UNION_ALL
             && branches.iter().all(|branch| branch.fields.iter().any(is_time));
         for (branch, query) in branches.iter_mut().zip(queries) {
-            let found = branch.visible().count();
-            if found != width {
-                let message = format!(
-                    "Each branch of {} must have the same number of columns. The first has \
-                     {width}, but this one has {found}.",
-                    operator.name()
-                );
-                return Err(error_at(query.location, message));
-            }
+            check_width(operator, width, branch, query.location)?;
             branch.fields.retain(|field| !field.is_hidden || keeps_time && is_time(field));
         }
         let mut fields = branches[0].fields.clone();
@@ -111,11 +103,7 @@ impl Binder<'_> {
             field.column = self.common_column(operator, &field.name, &columns, location)?;
             let kind = self.graph.columns[field.column].kind.clone();
             for (column, computed) in columns.iter_mut().zip(&mut conversions) {
-                let value = match self.graph.columns[*column].role {
-                    Role::UntypedNull => Expr::Literal(Datum::Null),
-                    _ => Expr::Resolved(*column),
-                };
-                *column = self.column_for(self.convert(value, Some(&kind))?, computed)?;
+                *column = self.converted_column(*column, &kind, computed)?;
             }
             outputs.insert(field.column, columns);
         }
@@ -127,8 +115,22 @@ impl Binder<'_> {
         Ok(Aligned { inputs, fields, columns: outputs })
     }
 
+    /// Returns a branch's column with the type that the result has.
+    pub(super) fn converted_column(
+        &mut self,
+        column: ColumnId,
+        kind: &SqlType,
+        computed: &mut Computed,
+    ) -> Result<ColumnId> {
+        let value = match self.graph.columns[column].role {
+            Role::UntypedNull => Expr::Literal(Datum::Null),
+            _ => Expr::Resolved(column),
+        };
+        self.column_for(self.convert(value, Some(kind))?, computed)
+    }
+
     /// Adds a column that can hold the values of a column of each branch.
-    fn common_column(
+    pub(super) fn common_column(
         &mut self,
         operator: SetOperator,
         name: &str,
@@ -159,4 +161,23 @@ impl Binder<'_> {
             .find(|role| columns().all(|column| column.role == *role));
         Ok(self.graph.add_column(name, common, role.unwrap_or(Role::Plain)))
     }
+}
+
+/// Rejects a branch that does not have `width` columns.
+pub(super) fn check_width(
+    operator: SetOperator,
+    width: usize,
+    branch: &Selection,
+    location: Location,
+) -> Result<()> {
+    let found = branch.visible().count();
+    if found == width {
+        return Ok(());
+    }
+    let message = format!(
+        "Each branch of {} must have the same number of columns. The first has {width}, but this \
+         one has {found}.",
+        operator.name()
+    );
+    Err(error_at(location, message))
 }
