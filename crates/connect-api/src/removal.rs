@@ -16,7 +16,7 @@ pub const REKEYED: &str = "rekeyed";
 /// The header's value if the table has lost a column of the key. The row gets no other delete if it
 /// is gone.
 pub const REDEFINED: &str = "redefined";
-/// The header's value if the table has another key, and no row with this key's values.
+/// The header's value if the table has another key, and the row is gone.
 pub const REMOVED: &str = "removed";
 
 /// Returns true for the delete of a key that only its column names tell from a remaining row's key.

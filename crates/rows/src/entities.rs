@@ -232,9 +232,11 @@ pub fn listed_statistics(entity: &Json) -> String {
 /// Returns a line for each view that needs attention, has a note or waits for a partition.
 fn view_remarks(entity: &Json) -> impl Iterator<Item = String> {
     entity.get("views").map_or(&[][..], Json::elements).iter().flat_map(|view| {
-        [("", "cause"), ("", "note"), ("Held back by ", "heldBackBy")].into_iter().filter_map(|(start, name)| {
-            Some(format!("{}: {start}{}", member(view, "name"), view.get(name)?.as_str()?))
-        })
+        [("", "cause"), ("", "note"), ("Held back by ", "heldBackBy")].into_iter().filter_map(
+            |(start, name)| {
+                Some(format!("{}: {start}{}", member(view, "name"), view.get(name)?.as_str()?))
+            },
+        )
     })
 }
 

@@ -336,7 +336,9 @@ impl FunctionRegistry {
     /// Returns true if a function of [`Rules::Standard`] is replaced under [`Rules::Postgresql`].
     pub fn differs_in_postgresql(&self, name: &str) -> bool {
         let has_variant = |rules| {
-            self.variants.iter().any(|(own, layer)| *own == rules && layer.scalar.contains_key(name))
+            self.variants
+                .iter()
+                .any(|(own, layer)| *own == rules && layer.scalar.contains_key(name))
         };
         has_variant(Rules::Postgresql) && !has_variant(Rules::Standard)
     }

@@ -356,6 +356,40 @@ fn copies_of_a_table_with_another_key_lose_only_the_rows_that_are_gone() {
 }
 
 #[test]
+fn old_row_is_gone_only_if_neither_key_finds_it() {
+    let Some(database) = Database::start() else { return };
+    let topics = ["srv.public.narrowed", "srv.public.moved"];
+    let pipeline = Pipeline::start(database, &topics, "CREATE DATABASE copy");
+    let copy = |sql: &str| pipeline.database.query("copy", sql);
+    let create = "CREATE TABLE narrowed (id int, n int, PRIMARY KEY (id, n));
+        CREATE TABLE moved (id int PRIMARY KEY, n int)";
+    copy(create);
+    pipeline.sql(&format!(
+        "{create}; INSERT INTO narrowed VALUES (1, 0); INSERT INTO moved VALUES (1, 2), (2, 1)"
+    ));
+    let schemas = "key.converter.schemas.enable=true\nvalue.converter.schemas.enable=true";
+    pipeline.configure("source", schemas);
+    pipeline.configure_sink(&topics.join(","));
+    let expect_copies = || {
+        let all_rows = "TABLE narrowed; TABLE moved ORDER BY 1";
+        let expected = pipeline.sql(all_rows);
+        until(|| copy(all_rows), |rows| rows == expected);
+    };
+    expect_copies();
+
+    let narrow = "ALTER TABLE narrowed DROP CONSTRAINT narrowed_pkey, ADD PRIMARY KEY (id)";
+    copy(&format!("{narrow}; ALTER TABLE moved DROP CONSTRAINT moved_pkey, ADD PRIMARY KEY (n)"));
+    // The new key of the row that remains in `moved` has the value of the other row's former key.
+    pipeline.sql(&format!(
+        "{narrow}; UPDATE narrowed SET n = 5; DROP TABLE moved;
+        CREATE TABLE moved (id int, n int PRIMARY KEY); INSERT INTO moved VALUES (2, 1)"
+    ));
+    let records = pipeline.platform.read(topics[0], |all| former_keys(all, "rekeyed") == 1);
+    assert_eq!(former_keys(&records, "removed"), 0);
+    expect_copies();
+}
+
+#[test]
 fn copies_follow_renamed_and_retyped_keys_and_lose_no_live_row() {
     // Each table has a key type, a migration, and the header of the deletes of its six old keys.
     const TABLES: [(&str, &str, &str, &str); 9] = [

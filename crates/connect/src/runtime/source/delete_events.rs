@@ -112,6 +112,18 @@ impl Template {
         pairs.map(|(field, (_, value))| (field.name.clone(), value.clone())).collect()
     }
 
+    /// Returns the values that a record has for the columns of its own key and of the current key.
+    pub fn values_of_both_keys(&self, stored: &ConnectRecord) -> KeyValues {
+        let key = &stored.key.value;
+        let own = members(key).into_iter().map(|(name, _)| name);
+        let names = own.chain(self.key_fields().iter().map(|field| field.name.as_str()));
+        let find = |name: &str| {
+            let value = member(row_of(stored), name).or_else(|| member(key, name))?;
+            (!value.is_null()).then(|| (name.to_owned(), value.clone()))
+        };
+        names.filter_map(find).collect()
+    }
+
     /// Returns the delete event for a row. As in an ordinary delete, placeholders stand for the
     /// required columns outside the key. If the key is unknown, the event has no `before`.
     pub fn delete(&self, key: &KeyValues) -> ConnectRecord {

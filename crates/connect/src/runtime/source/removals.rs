@@ -33,7 +33,7 @@ use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
 
-use self::former_keys::FormerKeys;
+use self::former_keys::{FormerKeys, Identity};
 use self::versions::{Outcome, Stale, State, Version};
 use super::delete_events::{Filler, KeyValues, Template, member, row_of, tombstone};
 use super::key_shape::{Encoding, KeyShape};
@@ -96,8 +96,8 @@ struct Row {
     key_schema: Option<Bytes>,
     /// Whether the key has a column that the table has dropped or renamed.
     has_former_column: bool,
-    /// The row's hash in [`FormerKeys`], if the table has another key.
-    former_key: Option<u64>,
+    /// Present if the table has another key, and the row can be compared with refreshed rows.
+    identity: Option<Identity>,
 }
 
 enum Event {
@@ -411,17 +411,23 @@ impl SourceRunner {
             next_hash = rows.next_hash();
             let outcomes: Vec<_> = rows.into_rows().map(Outcome::of).collect();
             let all_stale = outcomes.iter().flat_map(|outcome| &outcome.stale);
-            let former_keys = all_stale.filter_map(|stale| stale.row.former_key).collect();
-            let gone = self.gone_rows(plan, reader, &span, former_keys, task).await?;
+            let identities = all_stale.filter_map(|stale| stale.row.identity);
+            let hashes = identities.flat_map(Identity::hashes).collect();
+            let gone = self.gone_rows(plan, reader, &span, hashes, task).await?;
+            let is_gone = |identity: Identity| identity.hashes().all(|hash| gone.contains(&hash));
             let mut deliveries = Vec::new();
-            for Outcome { stale, refreshed } in outcomes {
+            for Outcome { mut stale, refreshed } in outcomes {
                 if !refreshed.is_empty() {
                     has_replaced_keys |= !stale.is_empty();
-                    continue;
+                    // If the old row had both columns, the keys' values are equal only by chance.
+                    stale.retain(|stale| {
+                        stale.row.identity.is_some_and(|own| own.has_both_keys() && is_gone(own))
+                    });
                 }
                 for mut stale in stale {
-                    stale.is_superseded |= stale.encoding == Encoding::Rekeyed
-                        && stale.row.former_key.is_none_or(|hash| !gone.contains(&hash));
+                    if stale.encoding == Encoding::Rekeyed {
+                        stale.is_superseded = !stale.row.identity.is_some_and(is_gone);
+                    }
                     // A sink may convert this key to the key of any row.
                     repeats_all |= stale.encoding == Encoding::Retyped
                         && plan.request.scope == Scope::Unrefreshed;
@@ -743,15 +749,15 @@ impl Plan {
                 let key_schema = header.and_then(|header| header.value.as_deref());
                 let key_schema = key_schema.map(Bytes::copy_from_slice);
                 let has_former_column = own.names().any(|name| self.is_former_column(name));
-                let mut former_key = None;
+                let mut identity = None;
                 if encoding == Encoding::Rekeyed {
-                    let columns = own.names().map(str::to_owned).collect();
-                    former_key = self.former_keys.add(columns, row_of(stored));
-                    if former_key.is_none() {
+                    let current = self.shape.iter().flat_map(KeyShape::names);
+                    identity = self.former_keys.add(own.names(), current, row_of(stored));
+                    if identity.is_none() {
                         self.add_gap(INCOMPARABLE);
                     }
                 }
-                Some(State::Old(Row { event, key_schema, has_former_column, former_key }))
+                Some(State::Old(Row { event, key_schema, has_former_column, identity }))
             }
             None if is_delete && is_outdated => Some(State::Deleted),
             None if !is_delete && is_refreshed => Some(State::Foreign),
@@ -810,10 +816,10 @@ impl Plan {
                 return None;
             }
         }
-        let key = if encoding == Some(Encoding::Renamed) {
-            template.renamed_key_values(&stored.key.value)
-        } else {
-            template.key_values(stored)
+        let key = match encoding {
+            Some(Encoding::Renamed) => template.renamed_key_values(&stored.key.value),
+            Some(Encoding::Rekeyed) => template.values_of_both_keys(stored),
+            _ => template.key_values(stored),
         };
         if !template.has_columns() {
             let row = template.stored_row(stored, &key);
