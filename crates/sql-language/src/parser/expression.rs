@@ -427,7 +427,7 @@ mod tests {
             "(A OR (B AND (NOT (C = (1 + (2 * -3))))))"
         );
         assert_eq!(printed("a->b[1] not between 1 and 2"), "(NOT (A->B[1] BETWEEN 1 AND 2))");
-        assert_eq!(printed("(a + b) % 2 || 'x'"), "CONCAT(((A + B) % 2), 'x')");
+        assert_eq!(printed("(a + b) % 2 || 'x'"), "TEXTCAT(((A + B) % 2), 'x')");
     }
 
     #[test]
