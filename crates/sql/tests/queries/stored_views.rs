@@ -69,7 +69,7 @@ fn stored_view_has_a_note_if_its_text_has_another_meaning() {
 #[test]
 fn view_in_a_queries_file_keeps_its_rules_if_it_has_run() {
     /// The application ID that release 0.4.0 gives the view.
-    const EARLIER_ID: &str = "PLACEHOLDER";
+    const EARLIER_ID: &str = "_confluent-ksql-default_query_VIEW_R_0_plan_6366da429c9eae32";
     let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
     let start = |application_id: Option<&str>| {
         let mut engine = engine();
