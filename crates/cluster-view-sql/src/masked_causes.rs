@@ -16,9 +16,10 @@ const CAUSE_FIELDS: [&str; 3] = ["cause", "errorMessage", "errorStats"];
 const CONNECTOR_FIELDS: [&str; 2] = ["trace", "message"];
 
 /// The words around a view's name, after which the rest of the line is a cause.
-const VIEW_PHRASES: [(&str, &str); 3] = [
+const VIEW_PHRASES: [(&str, &str); 4] = [
     ("The view ", " has failed: "),
     ("The view ", " is paused: "),
+    ("The view ", " skips rows: "),
     ("The view ", " is INCOMPLETE: "),
 ];
 /// The words around a table's name, after which the rest of the message is a cause.

@@ -3,6 +3,7 @@
 //! # Layout
 //! Each module depends only on those before it.
 //! - [`error`], [`stack`], [`json`]: statement errors, deep recursion and JSON helpers
+//! - [`row_error`]: the error for a row that cannot be computed
 //! - [`budget`]: the memory that queries and filters may hold
 //! - [`time`], [`interval`], [`types`], [`datum`]: SQL types and values
 //! - [`encoding`]: the encoding of values in state stores, internal topics and requests between servers
@@ -20,6 +21,7 @@ pub mod functions;
 pub mod interval;
 pub mod json;
 pub mod parser;
+pub mod row_error;
 pub mod rules;
 mod sql_state;
 pub mod stack;

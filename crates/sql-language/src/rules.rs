@@ -62,10 +62,10 @@ pub enum Rules {
     #[default]
     Ksqldb,
     /// A view that release 0.4.0 stored. It has the logic of [`Postgresql`](Self::Postgresql), but
-    /// ksqlDB's casts and most of its functions, and NULL sorts lowest.
+    /// ksqlDB's casts and most of its functions, and NULL sorts lowest. An operation that fails is
+    /// NULL and is reported, and the enclosing expression continues.
     Standard,
-    /// PostgreSQL's language, with three-valued logic. An operation that fails is NULL and is
-    /// reported, and the enclosing expression continues.
+    /// PostgreSQL's language, with three-valued logic. An operation that fails makes its row fail.
     Postgresql,
 }
 
@@ -73,6 +73,11 @@ impl Rules {
     /// Returns true if NULL is a value, as in standard SQL.
     pub fn is_standard(self) -> bool {
         matches!(self, Self::Standard | Self::Postgresql)
+    }
+
+    /// Returns true if an operation that fails makes its row fail, instead of being NULL.
+    pub fn fails_rows(self) -> bool {
+        self == Self::Postgresql
     }
 
     /// Returns the order of strings.

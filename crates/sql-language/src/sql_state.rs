@@ -8,10 +8,17 @@ pub enum SqlState {
     ConnectionFailure,
     ProtocolViolation,
     FeatureNotSupported,
+    CardinalityViolation,
     DataException,
     NumericValueOutOfRange,
     InvalidDatetimeFormat,
     DatetimeFieldOverflow,
+    SubstringError,
+    DivisionByZero,
+    InvalidRegularExpression,
+    InvalidArgumentForLogarithm,
+    InvalidArgumentForPowerFunction,
+    InvalidArgumentForWidthBucketFunction,
     CharacterNotInRepertoire,
     InvalidParameterValue,
     InvalidTextRepresentation,
@@ -44,6 +51,7 @@ pub enum SqlState {
     DuplicatePreparedStatement,
     DuplicateTable,
     AmbiguousAlias,
+    InvalidRecursion,
     OutOfMemory,
     TooManyConnections,
     ConfigurationLimitExceeded,
@@ -62,10 +70,17 @@ impl SqlState {
             Self::ConnectionFailure => "08006",
             Self::ProtocolViolation => "08P01",
             Self::FeatureNotSupported => "0A000",
+            Self::CardinalityViolation => "21000",
             Self::DataException => "22000",
             Self::NumericValueOutOfRange => "22003",
             Self::InvalidDatetimeFormat => "22007",
             Self::DatetimeFieldOverflow => "22008",
+            Self::SubstringError => "22011",
+            Self::DivisionByZero => "22012",
+            Self::InvalidRegularExpression => "2201B",
+            Self::InvalidArgumentForLogarithm => "2201E",
+            Self::InvalidArgumentForPowerFunction => "2201F",
+            Self::InvalidArgumentForWidthBucketFunction => "2201G",
             Self::CharacterNotInRepertoire => "22021",
             Self::InvalidParameterValue => "22023",
             Self::InvalidTextRepresentation => "22P02",
@@ -98,6 +113,7 @@ impl SqlState {
             Self::DuplicatePreparedStatement => "42P05",
             Self::DuplicateTable => "42P07",
             Self::AmbiguousAlias => "42P09",
+            Self::InvalidRecursion => "42P19",
             Self::OutOfMemory => "53200",
             Self::TooManyConnections => "53300",
             Self::ConfigurationLimitExceeded => "53400",
@@ -106,6 +122,12 @@ impl SqlState {
             Self::CannotConnectNow => "57P03",
             Self::SystemError => "58000",
         }
+    }
+
+    /// Returns true if the data is the cause, and not the statement or the server.
+    pub fn is_about_data(self) -> bool {
+        self.code().starts_with("22")
+            || matches!(self, Self::CardinalityViolation | Self::ProgramLimitExceeded)
     }
 
     /// Returns true for a wrong name, type or literal, which is wrong in both languages.

@@ -169,12 +169,13 @@ async fn start(
             _ => return Err(Error::fatal(SqlState::ProtocolViolation, "Invalid startup message.")),
         };
         let login = startup::log_in(&mut client, &peer, &shared.service.config().http, startup);
-        let (login, settings) =
+        let (login, mut settings) =
             timeout_at(deadline, login).await.map_err(std::io::Error::from)??;
         let registration = shared.register(cancel)?;
         let connection = shared.service.connect(&login).await;
         let connection =
             connection.map_err(|error| Error::fatal(SqlState::CannotConnectNow, error.message))?;
+        settings.set_default_on_error(connection.default_on_error());
         let (process, secret) = registration.key;
         client.send(&BackendKeyData::new(process, SecretKey::I32(secret)))?;
         Ok(Some((connection, login, settings, registration)))

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
+
 use crate::error::{Error, Result, SqlState};
 
 /// Clients choose their catalog queries by the version.
@@ -46,7 +48,7 @@ const LEVELS: &[&str] =
 const UTC_NAMES: &[&str] = &["etc/utc", "gmt", "etc/gmt", "z", "+00:00", "0", "local"];
 const TIME_ZONE: &str = "TimeZone";
 
-static SETTINGS: [Setting; 22] = [
+static SETTINGS: [Setting; 23] = [
     reported("application_name", "", Accepts::Anything),
     hidden("bytea_output", "hex", FIXED),
     // PostgreSQL does not convert text for a client with `SQL_ASCII` either.
@@ -61,6 +63,7 @@ static SETTINGS: [Setting; 22] = [
     reported("integer_datetimes", "on", FIXED),
     reported("IntervalStyle", "postgres", FIXED),
     hidden("max_identifier_length", "249", FIXED),
+    hidden(ON_ERROR_SETTING, "fail", Accepts::OneOf(&["fail", "skip"])),
     hidden("search_path", "public", Accepts::ListWithDefault),
     reported("server_encoding", "UTF8", FIXED),
     reported("server_version", SERVER_VERSION, FIXED),
@@ -175,6 +178,15 @@ impl Settings {
         let names =
             SETTINGS.iter().filter(|setting| setting.is_reported).map(|setting| setting.name);
         names.filter_map(|name| Some((name, self.get(name)?.to_owned()))).collect()
+    }
+
+    /// Sets the server's choice for failed rows, unless the startup message has made one.
+    pub fn set_default_on_error(&mut self, choice: OnError) {
+        self.initial.entry(ON_ERROR_SETTING).or_insert_with(|| choice.name().to_owned());
+    }
+
+    pub fn on_error(&self) -> Option<OnError> {
+        OnError::parse(self.get(ON_ERROR_SETTING)?).ok()
     }
 
     pub fn is_read_only(&self) -> bool {

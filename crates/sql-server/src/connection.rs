@@ -15,6 +15,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command, Print};
 use ottla_sql::parser::syntax::{Expr, Query};
 use ottla_sql::parser::{Parameter, substitute};
+use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::types::{Column, SqlType};
 use ottla_sql::undeclared::InferredSource;
@@ -25,6 +26,7 @@ use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::http::App;
 pub use crate::http::inserts::json_value;
 pub use crate::json::datum as datum_json;
+use crate::overrides;
 use crate::rights::{Rights, Scope};
 use crate::select::{self, ResultItem, RowStream};
 use crate::server::{Metastore, Server};
@@ -91,6 +93,8 @@ pub struct QueryContext {
     pub inferred: Vec<InferredSource>,
     /// Replaces the server's functions.
     pub functions: Option<Arc<FunctionRegistry>>,
+    /// Replaces the server's choice for failed rows.
+    pub on_error: Option<OnError>,
 }
 
 /// A client's session.
@@ -182,6 +186,7 @@ impl Connection {
         text: &str,
         context: QueryContext,
     ) -> Result<Rows, ApiError> {
+        self.check_on_error(&context)?;
         let session = self.session_for(context);
         let (result, notices) = Box::pin(select::start(&self.server, query, text, session)).await?;
         Ok(Rows {
@@ -245,6 +250,22 @@ impl Connection {
         Box::pin(insert::write_rows(&self.server, &self.session, target, columns, rows)).await
     }
 
+    /// Returns the server's choice for failed rows.
+    #[must_use]
+    pub fn default_on_error(&self) -> OnError {
+        self.session.on_error(&self.server.metastore().engine)
+    }
+
+    /// Checks that requests may override the server's choice for failed rows.
+    fn check_on_error(&self, context: &QueryContext) -> Result<(), ApiError> {
+        let Some(choice) = context.on_error.filter(|choice| *choice != self.default_on_error())
+        else {
+            return Ok(());
+        };
+        overrides::check(&self.server.config.settings, ON_ERROR_SETTING, choice.name())
+            .map_err(|error| ApiError::new(BAD_REQUEST, error))
+    }
+
     /// Removes the session's settings and variables.
     pub fn reset(&mut self) {
         self.session.properties.clear();
@@ -252,8 +273,13 @@ impl Connection {
     }
 
     fn session_for(&self, context: QueryContext) -> Session {
-        let QueryContext { parameters, inferred, functions } = context;
-        Session { parameters, inferred, functions, ..self.session.clone() }
+        let QueryContext { parameters, inferred, functions, on_error } = context;
+        let mut session = Session { parameters, inferred, functions, ..self.session.clone() };
+        let on_error = on_error.filter(|choice| *choice != self.default_on_error());
+        session
+            .properties
+            .extend(on_error.map(|choice| (ON_ERROR_SETTING.to_owned(), choice.name().to_owned())));
+        session
     }
 }
 

@@ -103,6 +103,11 @@ impl ApiError {
             ("error_code", number(self.code)),
             ("message", text(self.to_string())),
         ]);
+        if let Json::Object(members) = &mut members
+            && self.state.is_about_data()
+        {
+            members.push(("sqlState".to_owned(), text(self.state.code())));
+        }
         if let (Json::Object(members), Some((statement, entities))) =
             (&mut members, &self.statement)
         {

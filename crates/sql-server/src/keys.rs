@@ -11,6 +11,7 @@ use ottla_sql::formats::AVRO_LEGACY_BYTES;
 use ottla_sql::plan::{
     REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST, VALIDATE_UNUSED_COLUMNS,
 };
+use ottla_sql::row_error::ON_ERROR_SETTING;
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
@@ -279,6 +280,13 @@ pub static QUERY_KEYS: &[Key] = &[
     .or("ksqldb")
     .rule(Rule::OneOfAnyCase(&["ksqldb", "postgresql"])),
     Key::new(
+        ON_ERROR_SETTING,
+        Text,
+        "What a one-time query or a subscription does with a row that cannot be computed or read: fail or skip.",
+    )
+    .or("fail")
+    .rule(Rule::OneOfAnyCase(&["fail", "skip"])),
+    Key::new(
         WATERMARK_DELAY,
         Long,
         "How far the watermark of a stored standard query stays behind the highest event time. A GRACE PERIOD or a declared WATERMARK replaces it.",
@@ -529,7 +537,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Key> {
 
 /// Returns the setting of standard SQL that has this name.
 pub(crate) fn standard_key(name: &str) -> Option<&'static Key> {
-    all().find(|key| key.name == name && name.starts_with("ottla.sql."))
+    all().find(|key| key.name == name && name.starts_with("ottla."))
 }
 
 fn value(settings: &Settings, name: &str) -> Value {

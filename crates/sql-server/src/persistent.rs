@@ -5,10 +5,11 @@
 
 mod crash;
 pub(crate) mod failover;
+mod failure_topic;
 mod leftovers;
 mod partitioning;
 mod placement;
-mod ranges;
+pub(crate) mod ranges;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -382,11 +383,17 @@ impl QueryHandle {
             let is_final = |state: &DesiredState| {
                 matches!(state, DesiredState::Stop | DesiredState::Terminate)
             };
-            tokio::select! {
-                () = self.recover_from_failover(admin, producer) => {}
+            let prepare = async {
+                self.recover_from_failover(admin, producer).await;
+                Box::pin(failure_topic::create(admin, &self.query)).await
+            };
+            let mut outcome = tokio::select! {
+                prepared = prepare => prepared,
                 _ = desired_states.wait_for(is_final) => return,
+            };
+            if outcome.is_ok() {
+                outcome = self.run(admin, &mut desired_states, &mut last, reporter.clone()).await;
             }
-            let outcome = self.run(admin, &mut desired_states, &mut last, reporter.clone()).await;
             self.has_started.send_replace(true);
             *self.streams.lock() = None;
             let Err(error) = outcome else {

@@ -685,6 +685,7 @@ fn success_message(statement: &Statement, existed: bool) -> String {
             format!("`{}` already exists.", create.name)
         }
         Statement::CreateView(_) => "View created".to_owned(),
+        Statement::AlterView { .. } => "View altered".to_owned(),
         Statement::DropView { name, .. } if existed => format!("View `{name}` was dropped."),
         Statement::DropView { name, .. } => format!("View `{name}` does not exist."),
         Statement::Drop { name, .. } => format!("Source `{name}` does not exist."),

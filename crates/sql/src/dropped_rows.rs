@@ -16,6 +16,8 @@ pub enum DropReason {
     Late,
     /// The row cannot be serialized, or its topic would reject it.
     Unwritable,
+    /// The row cannot be computed, in PostgreSQL's language.
+    Failed,
 }
 
 impl DropReason {
@@ -27,6 +29,7 @@ impl DropReason {
             Self::NullKey => "null_key",
             Self::Late => "late",
             Self::Unwritable => "unwritable",
+            Self::Failed => "failed",
         }
     }
 }

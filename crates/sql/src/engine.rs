@@ -69,13 +69,14 @@ pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
-const SERVER_SETTING_PREFIXES: [&str; 12] = [
+const SERVER_SETTING_PREFIXES: [&str; 13] = [
     "access.control.",
     "allow.everyone.",
     "authentication.",
     "java.security.",
     "ksql.",
     "listener",
+    "ottla.on_error",
     "ottla.sql.",
     "response.http.",
     "ssl.client.",
@@ -155,6 +156,8 @@ pub struct RunningQuery {
     pub standard: Option<StandardLayout>,
     /// Present for a stored view whose text has another meaning in a new statement.
     pub note: Option<String>,
+    /// Whether it is a view that keeps the rules of an earlier release.
+    has_earlier_rules: bool,
     /// The columns that the query reads from each materialized view.
     used_columns: BTreeMap<String, BTreeSet<String>>,
     /// Whether the query drops rows that are too far behind its watermark.
@@ -303,6 +306,7 @@ impl Engine {
             Statement::CreateAs(create) => self.create_as(create),
             Statement::CreateView(create) => self.create_view(create, &parsed.text),
             Statement::DropView { name, if_exists } => self.drop_view(name, *if_exists),
+            Statement::AlterView { name, properties } => self.alter_view(name, properties),
             Statement::InsertSelect { target, location, properties, query } => {
                 self.insert_select(target, *location, properties, query)
             }

@@ -4,7 +4,6 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use ottla_streams_core::gate::LeavingRecord;
 use ottla_streams_core::record::Header;
 
 /// Size of a record batch header.
@@ -191,6 +190,16 @@ impl QueryLimits {
     }
 }
 
+/// The properties of a record that its topic may reject, and the wall-clock time.
+#[derive(Clone, Copy)]
+pub(crate) struct RecordOutline<'a> {
+    pub key_bytes: Option<usize>,
+    pub value_bytes: Option<usize>,
+    pub headers: &'a [Header],
+    pub timestamp: i64,
+    pub now: i64,
+}
+
 /// The limits for the records that one query writes to one topic.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordLimits {
@@ -213,13 +222,13 @@ impl RecordLimits {
     /// returns the record's key and value.
     pub fn rejection(
         &self,
-        record: &LeavingRecord<'_>,
+        record: &RecordOutline<'_>,
         content: &dyn Fn() -> Vec<u8>,
     ) -> Option<String> {
         if record.key_bytes.is_none() && self.topic.is_compacted.load(Ordering::Relaxed) {
             return Some("the key is null, but the topic is compacted".to_owned());
         }
-        let LeavingRecord { key_bytes, value_bytes, headers, timestamp, now, .. } = *record;
+        let RecordOutline { key_bytes, value_bytes, headers, timestamp, now } = *record;
         self.topic
             .future_error(timestamp, now)
             .or_else(|| self.topic.past_error(timestamp, now))
@@ -253,7 +262,7 @@ impl RecordLimits {
 
     fn compressed_size_error(
         &self,
-        record: &LeavingRecord<'_>,
+        record: &RecordOutline<'_>,
         content: &dyn Fn() -> Vec<u8>,
     ) -> Option<String> {
         let (codec, compressed_size) = self.producer.compression.as_ref()?;

@@ -90,14 +90,14 @@ pub struct TableFunctionCall {
 }
 
 impl TableFunctionCall {
-    /// Returns a value for each output row. There are none if an argument is null or the call fails.
-    pub(crate) fn apply(&self, arguments: &[Datum]) -> Arc<[Datum]> {
+    /// Returns a value for each output row. There are none if an argument is null.
+    pub(crate) fn apply(&self, arguments: &[Datum]) -> std::result::Result<Arc<[Datum]>, String> {
         if arguments.iter().any(Datum::is_null) {
-            return Arc::default();
+            return Ok(Arc::default());
         }
-        match (self.body)(arguments) {
-            Ok(Datum::Array(elements)) => elements,
+        Ok(match (self.body)(arguments)? {
+            Datum::Array(elements) => elements,
             _ => Arc::default(),
-        }
+        })
     }
 }

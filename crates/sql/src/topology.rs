@@ -284,7 +284,7 @@ fn apply_table_functions(row: &[Datum], calls: &[TableFunctionCall]) -> Vec<Row>
     let evaluate = |call: &TableFunctionCall| {
         let arguments: Row =
             call.arguments.iter().map(|argument| evaluate_or_null(argument, row)).collect();
-        call.apply(&arguments)
+        call.apply(&arguments).unwrap_or_default()
     };
     let columns: Vec<_> = calls.iter().map(evaluate).collect();
     let count = columns.iter().map(|column| column.len()).max().unwrap_or(0);

@@ -135,9 +135,12 @@ def test_ignored_offset_is_reported_once(connection: psycopg.Connection) -> None
         assert len(notices) == warnings
 
 
-def test_value_that_cannot_be_computed_is_a_warning(connection: psycopg.Connection) -> None:
+def test_row_that_cannot_be_computed_is_an_error_unless_it_is_skipped(connection: psycopg.Connection) -> None:
+    with pytest.raises(psycopg.errors.DivisionByZero):
+        connection.execute("SELECT 1 / 0")
     notices = collect_notices(connection)
-    assert connection.execute("SELECT 1 / 0").fetchone() == (None,)
+    connection.execute("SET ottla.on_error = 'skip'")
+    assert connection.execute("SELECT 1 / 0").fetchall() == []
     assert "by zero" in notices[0]
 
 

@@ -2,7 +2,7 @@
 
 use ottla_sim_support::SimRng;
 
-use crate::dialect::{each, either, list, wrap_for_flink};
+use crate::dialect::{each, either, list};
 use crate::random::Choices;
 use crate::source::COMMON_VALUES;
 use crate::value::Type;
@@ -175,7 +175,8 @@ impl<'a> Expressions<'a> {
             _ => self.operand(column.kind, depth),
         };
         if operator == "/" {
-            right = wrap_for_flink("NULLIF(", &right, ", 0)");
+            // Only SQLite has NULL for a division by zero.
+            right = format!("NULLIF({right}, 0)");
         }
         format!("({left} {operator} {right})")
     }

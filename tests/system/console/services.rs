@@ -286,7 +286,8 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     let mut run = |statement: &str| browser.post("/queries", "run", &[("statement", statement)]);
 
     assert_rejected(&run("SELEC 1 FROM <b>")).assert_contains("SELEC 1 FROM <b>");
-    run("SELECT id FROM orders;")
+    run("SELECT id FROM orders;").assert_contains("Cannot read the record in topic orders");
+    run("SET ottla.on_error = 'skip'; SELECT id FROM orders;")
         .assert_contains("ID 9007199254740993")
         .assert_contains("is read as a stream with inferred columns")
         .assert_contains("1 record could not be read");

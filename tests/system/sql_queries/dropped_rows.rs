@@ -196,7 +196,7 @@ async fn view_counts_late_rows_and_rows_that_it_cannot_write() {
     until("the first window closes", is_closed).await.expect("a result");
     sql.produce(vec![row("s", None, 5), row("s", None, 6)]).await.expect("written");
     wait_for_samples(&sql, &id, "late=2");
-    wait_for_samples(&sql, &texts, "unwritable=1");
+    wait_for_samples(&sql, &texts, "failed=1");
 }
 
 #[tokio::test]

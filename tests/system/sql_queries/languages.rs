@@ -245,6 +245,10 @@ fn listener_sends_the_sqlstate_and_the_hint() {
         ("SELECT * FROM viewd;", "42P01", Some("Did you mean VIEWED?")),
         ("DESCRIBE viewd;", "42P01", Some("Did you mean VIEWED?")),
         ("SELECT k FROM s WHERE k IN ('x');", "22P02", None),
+        ("SELECT 1 / 0;", "22012", Some("To skip the rows that fail, run SET ottla.on_error")),
+        ("SET ottla.on_error = skip; RESET ottla.on_error; SELECT 1 / 0;", "22012", None),
+        ("SET 'ottla.on_error' = 'skip'; SELECT 1 / 0; SELECT nothing;", "42703", None),
+        ("SET ottla.on_error = 'ignore';", "22023", None),
         ("SELECT nothing FROM s;", "42703", None),
         // Names that look like the text of other errors.
         (r#"SELECT "is not supported" FROM s;"#, "42703", None),

@@ -5,7 +5,7 @@ use ottla_client::{Producer, TopicPartition};
 use serde_json::{Value, json};
 
 use super::push::{RECORDS, backlog, create, transactional_producer};
-use super::server::{Outcome, ResultStream, START_MS, SqlNode, record, until};
+use super::server::{Outcome, ResultStream, SQL_PORT, START_MS, SqlNode, record, until};
 use crate::harness::node::Setup;
 
 /// Starts a node with a backlog in the stream `s`, whose last partition is empty.
@@ -77,7 +77,13 @@ async fn answers_have_only_final_rows_and_leave_nothing_behind() {
     assert_eq!(footprint().await, before);
 
     sql.produce(vec![record("s", 3, START_MS, "k", "n/a")]).await.expect("the write succeeds");
-    let (rows, errors) = sql.prompt("WITH w AS (SELECT v FROM s) SELECT COUNT(v) AS n FROM w;");
+    let query = "WITH w AS (SELECT v FROM s) SELECT COUNT(v) AS n FROM w;";
+    let errors = sql.prompt_error_at(SQL_PORT, query);
+    assert!(
+        errors.contains("Cannot read the record in topic s, partition 3, at offset "),
+        "{errors}"
+    );
+    let (rows, errors) = sql.prompt_skipping(query);
     assert_eq!(rows, format!("N\n{RECORDS}\n"));
     assert!(errors.starts_with("warning: 1 record could not be read; first: s-3 "), "{errors}");
 }

@@ -29,7 +29,7 @@ async fn every_kind_of_select_reports_unreadable_records_and_failed_expressions(
             3,
             "warning: 2 records could not be read and 1 value could not be computed; first: ",
         ),
-        ("SELECT 1 / (id - 1) FROM t;", "query_", 1, "warning: 1 value could not be computed"),
+        ("SELECT 1 / (id - 1) FROM t;", "query_", 1, "warning: 1 row had to be skipped"),
     ] {
         let logged = || async {
             let records = sql.consume("default_ksql_processing_log").await?;
@@ -40,8 +40,9 @@ async fn every_kind_of_select_reports_unreadable_records_and_failed_expressions(
             )
         };
         let before = logged().await.expect("a processing log");
-        let (rows, errors) = sql.prompt(query);
-        assert_eq!(rows.lines().count(), 3, "{query}: {rows}");
+        let (rows, errors) = sql.prompt_skipping(query);
+        let skipped = usize::from(warning.contains("skipped"));
+        assert_eq!(rows.lines().count(), 3 - skipped, "{query}: {rows}");
         assert!(errors.starts_with(warning) && errors.lines().count() == 1, "{query}: {errors}");
         let is_logged = || async { Ok((logged().await? == before + entries).then_some(())) };
         until(query, is_logged).await.expect("entries in the processing log");

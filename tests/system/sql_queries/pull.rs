@@ -1,6 +1,6 @@
 //! Pull queries for several keys, and pull queries that need a scan.
 
-use super::server::{SQL_PORT, START_MS, SqlNode, record};
+use super::server::{SKIP, SQL_PORT, START_MS, SqlNode, record};
 
 /// Starts a node with the given tables and the stream `s`, whose twelve keys are not where Java's
 /// partitioner would put them.
@@ -39,8 +39,13 @@ async fn keys_and_warnings_are_complete_whichever_server_is_asked() {
             let query = format!("SELECT k FROM windowed WHERE k IN ('k{}', 'k{n}');", n - 1);
             assert_eq!(sql.prompt_at(port, &query).0.lines().skip(1).count(), 4, "{port}: {query}");
         }
-        let (_, errors) = sql.prompt_at(port, "SELECT 1 / (n - 1) FROM windowed;");
-        assert!(errors.starts_with("warning: 24 values could not be computed"), "{port}: {errors}");
+        let (_, errors) = sql.prompt_at(port, &format!("{SKIP} SELECT 1 / (n - 1) FROM windowed;"));
+        assert!(errors.contains("warning: 24 rows had to be skipped"), "{port}: {errors}");
+        for n in 0..12 {
+            let query = format!("SELECT 1 / (n - 1) FROM windowed WHERE k = 'k{n}';");
+            let errors = sql.prompt_error_at(port, &query);
+            assert!(errors.contains("by zero") && errors.contains(SKIP), "{port}: {errors}");
+        }
     }
 }
 

@@ -57,7 +57,7 @@ async fn records_outside_of_the_range_are_not_read() {
         ("ROWPARTITION = 1".to_owned(), false),
         (format!("ROWTIME > {START_MS}"), false),
     ] {
-        let (_, errors) = sql.prompt(&format!("SELECT v FROM s WHERE {condition};"));
+        let (_, errors) = sql.prompt_skipping(&format!("SELECT v FROM s WHERE {condition};"));
         assert_eq!(
             errors.contains("could not be read"),
             reads_first_record,

@@ -24,6 +24,7 @@ use crate::harness::wait::WAIT_TIMEOUT;
 /// A timestamp exactly on the hour.
 pub const START_MS: i64 = 1_600_002_000_000;
 
+pub const SKIP: &str = "SET ottla.on_error = 'skip';";
 pub const SQL_PORT: u16 = 8088;
 const REGISTRY_PORT: u16 = 8081;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -230,6 +231,22 @@ impl SqlNode {
     /// Runs statements with `ottla sql`, and returns its standard output and standard error.
     pub fn prompt(&self, statements: &str) -> (String, String) {
         self.prompt_at(SQL_PORT, statements)
+    }
+
+    /// Like `prompt`, in a session that skips failed rows.
+    pub fn prompt_skipping(&self, statements: &str) -> (String, String) {
+        let (rows, errors) = self.prompt(&format!("{SKIP} {statements}"));
+        let (_, errors) = errors.split_once('\n').expect("SET has a status line");
+        (rows, errors.to_owned())
+    }
+
+    /// Returns the standard error of statements that must fail on the server on `port`.
+    pub fn prompt_error_at(&self, port: u16, statements: &str) -> String {
+        let mut command = self.setup.command();
+        command.args(["sql", &self.url(port, ""), "-e", statements]);
+        let Output { status, stderr, .. } = command.output().expect("the SQL shell starts");
+        assert!(!status.success(), "{statements} succeeds");
+        String::from_utf8_lossy(&stderr).into_owned()
     }
 
     /// Like `prompt`, for the server on `port`.

@@ -221,7 +221,7 @@ async fn both_ends_of_each_partition_are_sampled_and_the_rest_is_reported() {
     assert!(errors.contains("events.rare") && errors.contains("does not fit"), "{errors}");
 
     topic_with(&sql, "poisoned", [r#"{"n":1}"#, "oops", r#"{"n":2}"#]).await;
-    let (rows, errors) = sql.prompt("SELECT n FROM poisoned;");
+    let (rows, errors) = sql.prompt_skipping("SELECT n FROM poisoned;");
     assert_eq!(rows, "N\n1\n2\n");
     assert!(errors.contains("1 record could not be read; first: poisoned-0 offset 1"), "{errors}");
 }

@@ -1,6 +1,7 @@
 //! Views on real brokers and SQL servers, with default settings.
 
 mod event_time;
+mod failed_rows;
 mod generated;
 mod lifecycle;
 mod monitoring;

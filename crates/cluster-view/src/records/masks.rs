@@ -16,8 +16,10 @@ use super::record::{Content, HIDDEN, Payload};
 pub const HIDDEN_REASON: &str = "the reason is hidden because it may quote masked fields";
 
 /// The ends of the names of SQL's topics that quote skipped records: the processing log, which has
-/// them in [`QUOTING_FIELD`], and the progress topics, whose unstructured values any mask hides.
-const QUOTING_TOPICS: [&str; 2] = ["ksql_processing_log", "-ottla-progress-changelog"];
+/// them in [`QUOTING_FIELD`], and the topics for progress and for failed rows, whose unstructured
+/// values any mask hides.
+const QUOTING_TOPICS: [&str; 3] =
+    ["ksql_processing_log", "-ottla-progress-changelog", "-failed-rows-changelog"];
 const QUOTING_FIELD: &str = "message";
 
 /// The masks for all topics.

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use super::{Call, Compiler, Form, TypedExpr};
 use crate::datum::Datum;
-use crate::error::{Error, Result, refuse};
+use crate::error::{Result, refuse};
 use crate::functions::growth::growth;
 use crate::functions::{CallResult, check_constant, clock_value, postgresql};
 use crate::parser::syntax::{CONCATENATION, Expr};
+use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::text_form;
 use crate::types::SqlType;
@@ -43,6 +44,7 @@ impl Compiler<'_> {
                 .map(convert)
                 .collect::<Result<_>>()?,
             is_strict: function.is_strict,
+            can_fail: self.rules.fails_rows(),
             body: function.body,
             growth: if is_postgresql { postgresql::growth(name) } else { growth(name) },
             memory_limit: self.memory_limit,
@@ -76,7 +78,8 @@ impl Compiler<'_> {
                 constant.map_or(Ok(()), |value| check_constant(name, index, value))
             };
             outcome.map_err(|error| {
-                Error::new(format!("Invalid argument {} of {name}: {error}", index + 1))
+                operation_error(error)
+                    .context(&format!("Invalid argument {} of {name}: ", index + 1))
             })?;
         }
         Ok(())
@@ -89,9 +92,14 @@ impl Compiler<'_> {
         arguments: Vec<TypedExpr>,
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) -> TypedExpr {
-        let memory_limit = self.memory_limit;
-        let call =
-            Call { arguments, is_strict: true, body: Arc::new(body), growth: None, memory_limit };
+        let call = Call {
+            arguments,
+            is_strict: true,
+            can_fail: self.rules.fails_rows(),
+            body: Arc::new(body),
+            growth: None,
+            memory_limit: self.memory_limit,
+        };
         self.finish_call(call, Some(result))
     }
 

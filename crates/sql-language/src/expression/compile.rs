@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::coerce::decimal_type;
 use super::conditions::{connective, not};
-use super::dialect::null_on_error;
 use super::{Call, Compiler, Form, TypedExpr, cast};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
@@ -151,7 +150,8 @@ impl Compiler<'_> {
                 {
                     refuse!(FeatureNotSupported, "Cast of {from} to {kind} is not supported");
                 }
-                Ok(null_on_error(self.memory_limit.apply_to(self.convert(inner, kind.clone())?)))
+                let converted = self.convert(inner, kind.clone())?;
+                Ok(self.null_on_error(self.memory_limit.apply_to(converted)))
             }
             Expr::Array(items) => self.array(items),
             Expr::Map(entries) => self.map(entries),

@@ -284,6 +284,31 @@ impl Compiler<'_> {
     }
 }
 
+impl TypedExpr {
+    /// Returns a condition that does not fail for a row which one of its `AND` terms rejects. The
+    /// order in which a planner has put the terms then makes no difference.
+    #[must_use]
+    pub fn into_filter(self) -> Self {
+        let mut terms = Vec::new();
+        let mut pending = vec![&self];
+        while let Some(next) = pending.pop() {
+            match &*next.form {
+                Form::And(left, right) => pending.extend([right, left]),
+                _ => terms.push(next.clone()),
+            }
+        }
+        let whole = self.eval;
+        let eval = move |scope: Scope<'_>| {
+            whole(scope).or_else(|error| {
+                let rejects =
+                    |term| matches!(evaluate_condition(term, scope), Ok(None | Some(false)));
+                if terms.iter().any(rejects) { Ok(Datum::Boolean(false)) } else { Err(error) }
+            })
+        };
+        Self { eval: Arc::new(eval), ..self }
+    }
+}
+
 /// Returns the error for a result of `CASE` that has no common type with the earlier ones. `branch`
 /// is `None` for the default.
 fn case_mismatch(

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::dialect::null_on_error;
 use super::{Compiler, Scope, TypedExpr, is_enabled};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
@@ -32,7 +31,7 @@ impl Compiler<'_> {
     /// element to null.
     fn element(&self, part: TypedExpr) -> TypedExpr {
         if is_enabled(self.settings, "ksql.nested.error.set.null") {
-            null_on_error(part)
+            self.null_on_error(part)
         } else {
             part
         }

@@ -2,7 +2,8 @@
 //!
 //! An operation itself follows standard SQL: NULL is a value, and a failure is an error. ksqlDB's
 //! rules wrap its operands so that NULL is an error, and its result so that a comparison is never
-//! NULL. The standard rules wrap the operation so that only its own result is lost when it fails.
+//! NULL. The rules of release 0.4.0 wrap the operation so that only its own result is lost when it
+//! fails.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -40,8 +41,8 @@ impl Compiler<'_> {
         })
     }
 
-    /// Wraps an operation that can fail. Under the standard rules, it is then NULL and is reported,
-    /// and it is computed at once if its operands are constants.
+    /// Wraps an operation that can fail. Under the standard rules, it is computed at once if its
+    /// operands are constants and it succeeds.
     pub(super) fn fallible(&self, inner: TypedExpr, is_constant: bool) -> TypedExpr {
         if !self.is_standard() {
             return inner;
@@ -52,8 +53,25 @@ impl Compiler<'_> {
         });
         match (is_constant && has_fixed_size).then(|| constant_value(&inner)).flatten() {
             Some(value) => TypedExpr::literal(inner.kind, value),
-            None => null_on_error(inner),
+            None => self.null_on_error(inner),
         }
+    }
+
+    /// Makes an operation NULL where it fails, unless the rules make its row fail. An exceeded limit
+    /// still ends the whole expression.
+    pub(super) fn null_on_error(&self, inner: TypedExpr) -> TypedExpr {
+        if self.rules.fails_rows() {
+            return inner;
+        }
+        let fallible = inner.eval.clone();
+        let eval = move |scope: Scope<'_>| match fallible(scope) {
+            Err(error) if !error.starts_with(TOO_LARGE) && error != CANCELED => {
+                scope.on_error.inspect(|report| report(&error));
+                Ok(Datum::Null)
+            }
+            result => result,
+        };
+        TypedExpr { eval: Arc::new(eval), ..inner }
     }
 }
 
@@ -64,17 +82,4 @@ fn constant_value(expression: &TypedExpr) -> Option<Datum> {
     let held_bytes = Cell::new(0);
     let scope = Scope { on_error: Some(&on_error), ..Scope::new([][..].into(), &held_bytes) };
     (expression.eval)(scope).ok().filter(|_| !has_failed.get())
-}
-
-/// Makes an operation NULL where it fails. An exceeded limit still ends the whole expression.
-pub(super) fn null_on_error(inner: TypedExpr) -> TypedExpr {
-    let fallible = inner.eval.clone();
-    let eval = move |scope: Scope<'_>| match fallible(scope) {
-        Err(error) if !error.starts_with(TOO_LARGE) && error != CANCELED => {
-            scope.on_error.inspect(|report| report(&error));
-            Ok(Datum::Null)
-        }
-        result => result,
-    };
-    TypedExpr { eval: Arc::new(eval), ..inner }
 }

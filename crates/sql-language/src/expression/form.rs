@@ -51,6 +51,8 @@ pub struct Call {
     pub arguments: Vec<TypedExpr>,
     /// Whether the result is null if any argument is null.
     pub is_strict: bool,
+    /// Whether a failed call fails the enclosing expression, instead of being null.
+    pub can_fail: bool,
     pub body: FunctionBody,
     pub growth: Option<Growth>,
     pub memory_limit: MemoryLimit,
@@ -78,8 +80,8 @@ impl Call {
         }
     }
 
-    /// Calls the function. A failed call is null and goes to `on_error`, and the enclosing
-    /// expression continues. Only a call that would exceed the memory limit is an error.
+    /// Calls the function. Unless it [`can_fail`](Self::can_fail), a failed call is null and goes to
+    /// `on_error`, and only a call that would exceed the memory limit is an error.
     #[inline]
     pub fn apply(&self, values: &[Datum], on_error: Option<&dyn Fn(&str)>) -> CallResult {
         if self.is_strict && values.iter().any(Datum::is_null) {
@@ -88,16 +90,19 @@ impl Call {
         if let Some(growth) = self.growth {
             self.memory_limit.add(0, growth(values))?;
         }
-        Ok((self.body)(values).unwrap_or_else(|error| {
-            on_error.inspect(|report| report(&error));
-            Datum::Null
-        }))
+        match (self.body)(values) {
+            Err(error) if !self.can_fail => {
+                on_error.inspect(|report| report(&error));
+                Ok(Datum::Null)
+            }
+            result => result,
+        }
     }
 
     fn evaluate_with(&self, scope: Scope<'_>, values: &mut [Datum]) -> CallResult {
         for (value, argument) in values.iter_mut().zip(&self.arguments) {
             *value = (argument.eval)(scope)?;
-            if self.is_strict && value.is_null() {
+            if self.is_strict && !self.can_fail && value.is_null() {
                 return Ok(Datum::Null);
             }
         }

@@ -24,9 +24,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::datum::Datum;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::functions::{CallResult, FunctionRegistry};
 use crate::parser::syntax::Expr;
+use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
@@ -258,7 +259,7 @@ impl<'c> Compiler<'c> {
     fn convert(&self, inner: TypedExpr, kind: SqlType) -> Result<TypedExpr> {
         match inner.as_literal() {
             Some(value) if self.is_standard() => {
-                let value = cast::convert_by(value, &kind, self.rules).map_err(Error::new)?;
+                let value = cast::convert_by(value, &kind, self.rules).map_err(operation_error)?;
                 Ok(TypedExpr::literal(Some(kind), value))
             }
             _ => Ok(self.fallible(inner.cast_to(kind, self.rules), false)),

@@ -10,6 +10,7 @@ use super::syntax::{
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::{Error, Result};
+use crate::row_error::ON_ERROR_SETTING;
 
 /// The keywords that can start a statement.
 pub const STATEMENTS: &[&str] = &[
@@ -65,13 +66,15 @@ impl Parser<'_> {
             "SUBSCRIBE" => Ok(Statement::Select(Box::new(self.subscribe()?))),
             "SET" => {
                 self.next();
-                let key = self.string_literal()?;
-                self.expect_symbol("=")?;
+                let key = self.setting_name()?;
+                if !self.eat_keyword("TO") {
+                    self.expect_symbol("=")?;
+                }
                 Ok(Statement::Set(key, self.string_literal()?))
             }
             "UNSET" => {
                 self.next();
-                Ok(Statement::Unset(self.string_literal()?))
+                Ok(Statement::Unset(self.setting_name()?))
             }
             "DEFINE" => {
                 self.next();
@@ -218,6 +221,11 @@ impl Parser<'_> {
         if !self.eat_keyword("WITH") {
             return Ok(Vec::new());
         }
+        self.property_list()
+    }
+
+    /// Parses `(name = constant, …)`.
+    pub(super) fn property_list(&mut self) -> Result<Properties> {
         self.expect_symbol("(")?;
         let properties = if self.is_symbol(0, ")") {
             Vec::new()
@@ -275,8 +283,20 @@ impl Parser<'_> {
         Ok(Statement::Drop { kind, name, if_exists, deletes_topic })
     }
 
+    /// Parses a string, or the unquoted name of the setting that PostgreSQL's protocol also has.
+    fn setting_name(&mut self) -> Result<String> {
+        if !self.is_next(&["OTTLA", ".", "ON_ERROR"]) {
+            return self.string_literal();
+        }
+        self.position += 3;
+        Ok(ON_ERROR_SETTING.to_owned())
+    }
+
     fn alter(&mut self) -> Result<Statement> {
         self.next();
+        if self.eat_keywords(&["MATERIALIZED", "VIEW"]) {
+            return self.alter_view();
+        }
         let kind = self.source_kind()?;
         let name = self.identifier()?;
         let columns = self.list(|parser| {

@@ -386,6 +386,8 @@ pub enum Statement {
     CreateAs(Box<CreateAs>),
     /// `CREATE [MATERIALIZED] VIEW name AS SELECT …`
     CreateView(Box<CreateView>),
+    /// `ALTER MATERIALIZED VIEW name SET (…)`
+    AlterView { name: String, properties: Properties },
     /// `DROP [MATERIALIZED] VIEW name`
     DropView {
         name: String,
@@ -477,9 +479,10 @@ impl Statement {
             Self::Create(create) => Some(&create.name),
             Self::CreateAs(create) => Some(&create.name),
             Self::CreateView(create) => Some(&create.name),
-            Self::Alter { name, .. } | Self::Drop { name, .. } | Self::DropView { name, .. } => {
-                Some(name)
-            }
+            Self::Alter { name, .. }
+            | Self::AlterView { name, .. }
+            | Self::Drop { name, .. }
+            | Self::DropView { name, .. } => Some(name),
             _ => None,
         }
     }

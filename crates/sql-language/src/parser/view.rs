@@ -38,6 +38,13 @@ impl Parser<'_> {
         })))
     }
 
+    /// Parses the rest of `ALTER MATERIALIZED VIEW`.
+    pub(super) fn alter_view(&mut self) -> Result<Statement> {
+        let name = self.identifier()?;
+        self.expect_keyword("SET")?;
+        Ok(Statement::AlterView { name, properties: self.property_list()? })
+    }
+
     /// Parses `SUBSCRIBE [TO] name | (query) [LIMIT n]`.
     pub(super) fn subscribe(&mut self) -> Result<Query> {
         self.next();

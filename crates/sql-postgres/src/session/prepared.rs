@@ -212,7 +212,8 @@ impl Session {
             );
             functions = Some(self.client.supervise(attach).await??);
         }
-        Ok(QueryContext { parameters, inferred: resolved.inferred.clone(), functions })
+        let on_error = self.settings.on_error();
+        Ok(QueryContext { parameters, inferred: resolved.inferred.clone(), functions, on_error })
     }
 }
 

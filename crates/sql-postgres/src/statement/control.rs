@@ -1,6 +1,7 @@
 //! Parses PostgreSQL's statements for transactions, settings and prepared statements.
 
 use ottla_sql::parser::TokenKind;
+use ottla_sql::row_error::ON_ERROR_SETTING;
 
 use super::Cursor;
 use crate::error::{Error, Result};
@@ -46,9 +47,10 @@ impl Control {
         if let Some((word, hint)) = UNSUPPORTED.iter().find(|(word, _)| cursor.is_next(word)) {
             return Err(Error::unsupported(format!("{word} is not supported. {hint}")));
         }
-        // The SQL server's own `SET` has a string.
+        // The SQL server's own `SET` and `UNSET` have a string. One setting is valid in both forms.
+        let second = cursor.rest.get(1).map(|token| &token.kind);
         let sets_property =
-            matches!(cursor.rest.get(1).map(|token| &token.kind), Some(TokenKind::Text(_)));
+            matches!(second, Some(TokenKind::Text(name)) if name != ON_ERROR_SETTING);
         let control = if cursor.eat_any(&["BEGIN", "START TRANSACTION"]) {
             cursor.eat_any(&["WORK", "TRANSACTION"]);
             Self::Begin(transaction_modes(&mut cursor, "")?)
@@ -68,7 +70,7 @@ impl Control {
             Self::Release(cursor.value()?)
         } else if !sets_property && cursor.eat("SET") {
             set(&mut cursor)?
-        } else if cursor.eat("RESET") {
+        } else if cursor.eat("RESET") || !sets_property && cursor.eat("UNSET") {
             Self::Reset(if cursor.eat("ALL") { None } else { Some(setting_name(&mut cursor)?) })
         } else if cursor.eat_any(&["DEALLOCATE PREPARE", "DEALLOCATE"]) {
             Self::Deallocate(if cursor.eat("ALL") { None } else { Some(cursor.value()?) })

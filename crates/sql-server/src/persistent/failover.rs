@@ -176,6 +176,7 @@ impl QueryHandle {
     /// Returns the topics that a commit of the query writes to.
     fn written_topics(&self, progress_topic: &str) -> Vec<String> {
         let mut topics = BTreeSet::from([progress_topic.to_owned(), self.query.sink_topic.clone()]);
+        topics.extend(self.query.monitor.failure_topic.clone());
         for subtopology in self.query.topology.topics(&self.query.config).unwrap_or_default() {
             topics.extend(subtopology.repartitions.keys().map(ToString::to_string));
             topics

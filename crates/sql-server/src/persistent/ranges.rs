@@ -14,7 +14,7 @@ use crate::views::offsets::{Offsets, high_watermarks};
 const WAIT: Duration = Duration::from_millis(50);
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
-pub(super) type Ranges = BTreeMap<TopicPartition, Range<i64>>;
+pub(crate) type Ranges = BTreeMap<TopicPartition, Range<i64>>;
 
 /// Returns the end offsets of the topics' partitions, which include open transactions.
 pub(crate) async fn end_offsets(admin: &Admin, topics: &[&str]) -> Result<Offsets, Error> {
@@ -24,7 +24,7 @@ pub(crate) async fn end_offsets(admin: &Admin, topics: &[&str]) -> Result<Offset
 }
 
 /// Passes the committed records in the ranges to `visit`. Waits for open transactions.
-pub(super) async fn read(
+pub(crate) async fn read(
     config: &ConsumerConfig,
     mut ranges: Ranges,
     mut visit: impl FnMut(ConsumerRecord),

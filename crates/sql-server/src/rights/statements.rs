@@ -95,7 +95,7 @@ impl Scope<'_> {
                 self.start_query(&create.query)?;
                 self.create(statement, Operation::Write)
             }
-            Statement::Alter { name, .. } => self.change(name),
+            Statement::Alter { name, .. } | Statement::AlterView { name, .. } => self.change(name),
             Statement::Drop { name, if_exists, .. } | Statement::DropView { name, if_exists } => {
                 self.drop_name(statement, name, *if_exists)
             }

@@ -49,6 +49,8 @@ const QUEUE_CAPACITY: usize = 1000;
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for a newly created topic to appear in the metadata.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// A key lookup relies on a check for failed rows of this age, to save a request to the brokers.
+const LOOKUP_CHECK_AGE_MAX: Duration = Duration::from_millis(50);
 
 /// The final message of a push query that was terminated.
 pub(crate) const TERMINATED: &str = "Query Terminated";
@@ -219,7 +221,14 @@ async fn select(
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
     match plan(server, query, text, session).await? {
-        SelectPlan::Store(pull) => pull::run(server, pull, text, session.clone()).await,
+        SelectPlan::Store(pull) => {
+            let mut skipped = Warning::default();
+            if pull.source.view.is_some() && !session.skips_forwarding {
+                let views = AwaitedViews::new(server, session, query.sources());
+                skipped = views.check_failures(server, LOOKUP_CHECK_AGE_MAX).await?;
+            }
+            pull::run(server, pull, text, session.clone(), skipped).await
+        }
         _ if session.partitions.is_some() => {
             let message = "Only a query that reads a state store can be limited to partitions.";
             Err(ApiError::new(BAD_REQUEST, message))

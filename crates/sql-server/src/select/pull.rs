@@ -18,6 +18,7 @@ use std::time::Duration;
 use ottla_http_client::authority;
 use ottla_sql::engine::PullQuery;
 use ottla_sql::row::RowValue;
+use ottla_sql::row_error::OnError;
 use ottla_streams::value::Value;
 use ottla_streams::{KafkaStreams, KeyQueryMetadata, State};
 use tokio::sync::{mpsc, oneshot};
@@ -55,9 +56,11 @@ pub(super) async fn run(
     mut query: PullQuery,
     text: &str,
     session: Session,
+    initial_warning: Warning,
 ) -> Result<QueryResult, ApiError> {
     let id = format!("query_{}", server.next_query_number());
     let warnings = WarningCollector::default();
+    warnings.add(initial_warning);
     query.reporter = Some(warnings.reporter(&id, server.metastore().engine.reporter.clone()));
     let query = Arc::new(query);
     let Some(running) = server.query(&query.query) else {
@@ -65,7 +68,9 @@ pub(super) async fn run(
     };
     let (rows, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let (started, has_started) = oneshot::channel();
-    let result = ResultSender::new(rows, started, query.limit.unwrap_or(usize::MAX), warnings);
+    let mut result = ResultSender::new(rows, started, query.limit.unwrap_or(usize::MAX), warnings);
+    // A server that has forwarded the query learns of the failed rows from the warnings.
+    result.stops_at_failure = query.on_error == Some(OnError::Fail) && !session.skips_forwarding;
     let pull = PullExecution {
         server: Arc::clone(server),
         running,
@@ -74,8 +79,7 @@ pub(super) async fn run(
         session,
     };
     tokio::spawn(pull.run(result));
-    let outcome = has_started.await.unwrap_or_else(|_| Err("The reader has failed".to_owned()));
-    outcome.map_err(|error| ApiError::new(SERVER_ERROR, error))?;
+    has_started.await.map_err(|_| ApiError::new(SERVER_ERROR, "The reader has failed"))??;
     Ok(QueryResult {
         id,
         columns: query.columns.clone(),

@@ -14,7 +14,7 @@ use ottla_client::TopicPartition;
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{InputTopic, ResultRow, RowOutput, StandardClientQuery};
-use ottla_sql::executor::ScanRange;
+use ottla_sql::executor::{ScanRange, statement_error};
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
@@ -48,7 +48,27 @@ const TICK_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A query's final message, or its error.
-type Outcome = Result<&'static str, String>;
+type Outcome = Result<&'static str, Stop>;
+
+/// Why a query has ended early.
+enum Stop {
+    /// An error that has its SQLSTATE, such as that of a failed row.
+    Error(Box<ApiError>),
+    /// The query was canceled, has run out of memory, or cannot read its input.
+    Interrupted(String),
+}
+
+impl From<String> for Stop {
+    fn from(reason: String) -> Self {
+        Self::Interrupted(reason)
+    }
+}
+
+impl From<ApiError> for Stop {
+    fn from(error: ApiError) -> Self {
+        Self::Error(Box::new(error))
+    }
+}
 
 /// The connection between a running query and its client.
 #[derive(Clone)]
@@ -68,7 +88,7 @@ enum Reader {
 /// How a query gets its reader.
 enum Start {
     Now(Box<Reader>),
-    AfterCatchUp { views: AwaitedViews, is_push: bool },
+    AfterCatchUp { is_push: bool },
 }
 
 impl Reader {
@@ -111,7 +131,7 @@ pub(super) async fn run(
     let views = AwaitedViews::new(server, session, sources.iter().map(String::as_str));
     let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
     let start = if pending.is_some() {
-        Start::AfterCatchUp { views, is_push }
+        Start::AfterCatchUp { is_push }
     } else {
         let reader = Reader::open(server, &query.topics, &query.ranges, &query.config, is_push);
         Start::Now(Box::new(reader.await?))
@@ -131,11 +151,11 @@ pub(super) async fn run(
     let watched = client.clone();
     let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
     query.set_supervisor(Supervisor::new(&client.budget, is_canceled));
-    let execution = execute(Arc::clone(server), query, start, reporter, client.clone());
+    let execution = execute(Arc::clone(server), query, start, views, reporter, client.clone());
     let execution = async move {
         tokio::select! {
             outcome = execution => outcome,
-            reason = view_change => Err(reason),
+            reason = view_change => Err(reason.into()),
         }
     };
     tokio::spawn(async move {
@@ -145,7 +165,8 @@ pub(super) async fn run(
         } else {
             run_on_new_thread(execution).await
         };
-        let outcome = outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}")));
+        let outcome =
+            outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}").into()));
         client.end(outcome, is_push, registration).await;
     });
     Ok(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription: is_push })
@@ -164,13 +185,14 @@ async fn execute(
     server: Arc<Server>,
     query: StandardClientQuery,
     start: Start,
+    views: AwaitedViews,
     reporter: ErrorReporter,
     client: Client,
 ) -> Outcome {
     let read = async {
         let reader = match start {
             Start::Now(reader) => *reader,
-            Start::AfterCatchUp { views, is_push } => {
+            Start::AfterCatchUp { is_push } => {
                 while let Some(progress) = views.wait(&server).await? {
                     client.send(vec![ResultItem::Progress(progress)]).await?;
                 }
@@ -179,14 +201,19 @@ async fn execute(
                 reader.await.map_err(|error| error.to_string())?
             }
         };
+        // The end offsets are fixed, so this finds every failure that was committed with those rows.
+        client.warnings.add(views.check_failures(&server, Duration::ZERO).await?);
         match reader {
-            Reader::Push(inputs) => push(&server, query, inputs, &reporter, &client).await,
+            Reader::Push(inputs) => tokio::select! {
+                outcome = push(&server, query, inputs, &reporter, &client) => outcome,
+                error = views.wait_for_failure(&server) => Err(error.into()),
+            },
             Reader::OneTime(scan) => one_time(&server, query, scan, &client).await,
         }
     };
     tokio::select! {
         outcome = read => outcome,
-        reason = client.stopped() => Err(reason),
+        reason = client.stopped() => Err(reason.into()),
     }
 }
 
@@ -290,7 +317,7 @@ impl Client {
     async fn compute<T>(
         &self,
         step: impl FnOnce(&mut RowOutput<'_>) -> ottla_streams::Result<T>,
-    ) -> Result<T, String> {
+    ) -> Result<T, Stop> {
         // Wait for a slow client here if possible, where waiting does not occupy a thread.
         drop(self.items.reserve_many(QUEUE_CAPACITY - 1).await);
         let mut output = |rows: Vec<ResultRow>| {
@@ -299,13 +326,16 @@ impl Client {
             sent.map_err(|reason| Error::new(ErrorKind::Streams, reason))
         };
         let outcome = tokio::task::block_in_place(|| step(&mut output));
+        if let Some(error) = outcome.as_ref().err().and_then(statement_error) {
+            return Err(ApiError::from(error).into());
+        }
         if let Some(warning) = self.warnings.take_update() {
             self.send(vec![ResultItem::Warning(warning)]).await?;
         }
         tokio::task::yield_now().await;
         outcome.map_err(|error| match std::error::Error::source(&error) {
-            Some(cause) => format!("{error}: {cause}"),
-            None => error.to_string(),
+            Some(cause) => format!("{error}: {cause}").into(),
+            None => error.to_string().into(),
         })
     }
 
@@ -333,7 +363,8 @@ impl Client {
     async fn end(self, outcome: Outcome, is_push: bool, registration: Registration) {
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
-            Err(message) if !self.is_canceled() => {
+            Err(Stop::Error(error)) => ResultItem::Error(error),
+            Err(Stop::Interrupted(message)) if !self.is_canceled() => {
                 ResultItem::failure_within(&self.budget, message)
             }
             Err(_) if is_push => ResultItem::Final(super::TERMINATED),

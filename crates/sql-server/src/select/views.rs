@@ -1,13 +1,19 @@
-//! Makes a query wait for the materialized views that it reads, and warns about their problems.
+//! Makes a query wait for the materialized views that it reads, and checks them for problems.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_sql::SqlState;
+use ottla_sql::executor::FailedRows;
+use ottla_sql::row_error::{OnError, row_error};
+
 use super::ScanProgress;
+use super::warnings::Warning;
+use crate::error::{ApiError, SERVER_ERROR};
 use crate::rights::{Rights, Scope};
 use crate::server::Server;
 use crate::statements::Session;
-use crate::views::{CatchUp, RunningView, with_inputs};
+use crate::views::{CatchUp, RunningView, describe_failures, skip_hint, with_inputs};
 
 /// How often a waiting query checks whether a view has been paused or has failed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -18,6 +24,8 @@ pub(super) struct AwaitedViews {
     names: Vec<String>,
     /// Whether the caller may see the problems of all of these views.
     shows_causes: bool,
+    /// The session's choice for the views that have failed rows.
+    on_error: OnError,
 }
 
 impl AwaitedViews {
@@ -28,7 +36,7 @@ impl AwaitedViews {
     ) -> Self {
         let names = with_inputs(server, names);
         let shows_causes = names.is_empty() || may_see_causes(server, session, &names);
-        Self { names, shows_causes }
+        Self { names, shows_causes, on_error: session.on_error(&server.metastore().engine) }
     }
 
     /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
@@ -67,6 +75,59 @@ impl AwaitedViews {
             }
         }
         Ok(None)
+    }
+
+    /// Fails if a view has had failed rows at most `age_max` ago, unless the view or the session skips
+    /// them. Returns the warning about the skipped rows.
+    pub async fn check_failures(
+        &self,
+        server: &Server,
+        age_max: Duration,
+    ) -> Result<Warning, ApiError> {
+        let mut skipped = Vec::new();
+        for view in self.names.iter().filter_map(|name| RunningView::find(server, name)) {
+            let failed = view.failed_rows(server, age_max).await.map_err(|error| {
+                let message = format!("Cannot tell whether a view has failed rows: {error}");
+                ApiError::new(SERVER_ERROR, message)
+            })?;
+            match failed.count {
+                0 => {}
+                _ if self.on_error == OnError::Fail && view.on_error(server) == OnError::Fail => {
+                    return Err(self.failure(&view.name, &failed).into());
+                }
+                _ if !self.shows_causes => {
+                    skipped.push(format!("A view skips rows. {HIDDEN_CAUSE}"))
+                }
+                // The console's masks find the cause by the words before it.
+                _ => skipped.push(format!(
+                    "The view {} skips rows: {}",
+                    view.name,
+                    describe_failures(&failed)
+                )),
+            }
+        }
+        Ok(Warning::for_views(skipped))
+    }
+
+    /// Waits until [`check_failures`](Self::check_failures) finds a failed row.
+    pub async fn wait_for_failure(&self, server: &Server) -> ApiError {
+        while !self.names.is_empty() && self.on_error == OnError::Fail {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            if let Err(error) = self.check_failures(server, CHECK_INTERVAL).await {
+                return error;
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn failure(&self, name: &str, failed: &FailedRows) -> ottla_sql::Error {
+        let error = row_error(&failed.message);
+        if !self.shows_causes {
+            let message = format!("A view has a row that cannot be computed. {HIDDEN_CAUSE}");
+            return ottla_sql::Error { message, state: SqlState::DataException, ..error };
+        }
+        let message = format!("The view {name} has failed: {}", describe_failures(failed));
+        ottla_sql::Error { message, ..error }.with_hint(skip_hint(name))
     }
 
     /// Returns a warning for each view whose rows may differ from the result of its query.

@@ -17,6 +17,12 @@ use crate::json::{number, object, text};
 pub(crate) struct Warning {
     unreadable_records: i64,
     failed_values: i64,
+    /// Rows that were left out because they failed under PostgreSQL's rules.
+    failed_rows: i64,
+    /// The cause of the first of those rows.
+    failure: Option<String>,
+    /// A line for each view that the query reads, and that has skipped rows.
+    views: Vec<String>,
     late_rows: i64,
     /// Rows that were dropped although they were readable and on time.
     other_dropped_rows: i64,
@@ -55,11 +61,17 @@ impl WarningCollector {
 
     /// Adds problems that have already been logged.
     pub fn add(&self, more: Warning) {
+        if more == Warning::default() {
+            return;
+        }
         let mut state = self.0.lock();
         state.has_changed = true;
         let total = &mut state.total;
         total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
         total.failed_values = total.failed_values.saturating_add(more.failed_values);
+        total.failed_rows = total.failed_rows.saturating_add(more.failed_rows);
+        total.failure = total.failure.take().or(more.failure);
+        total.views.extend(more.views);
         total.late_rows = total.late_rows.saturating_add(more.late_rows);
         total.other_dropped_rows = total.other_dropped_rows.saturating_add(more.other_dropped_rows);
         total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
@@ -67,6 +79,11 @@ impl WarningCollector {
         if total.first.is_empty() {
             total.first = more.first;
         }
+    }
+
+    /// Returns the cause of the first failed row, if there is one.
+    pub fn failure(&self) -> Option<String> {
+        self.0.lock().total.failure.clone()
     }
 
     pub fn total(&self) -> Warning {
@@ -90,11 +107,17 @@ impl Warning {
         Self { skipped_servers: 1, first: cause, ..Self::default() }
     }
 
+    pub fn for_views(views: Vec<String>) -> Self {
+        Self { views, ..Self::default() }
+    }
+
     pub fn to_json(&self) -> Json {
         object([
             ("message", text(self.to_string())),
             ("unreadableRecords", number(self.unreadable_records)),
             ("failedValues", number(self.failed_values)),
+            ("failedRows", number(self.failed_rows)),
+            ("firstFailure", Json::text_or_null(self.failure.as_ref())),
             ("lateRows", number(self.late_rows)),
             ("otherDroppedRows", number(self.other_dropped_rows)),
             ("first", text(&self.first)),
@@ -105,7 +128,11 @@ impl Warning {
         Some(Self {
             unreadable_records: json.get("unreadableRecords")?.as_i64()?,
             failed_values: json.get("failedValues")?.as_i64()?,
+            // An earlier release has no failed rows.
+            failed_rows: json.get("failedRows").and_then(Json::as_i64).unwrap_or(0),
+            failure: json.get("firstFailure").and_then(Json::as_str).map(str::to_owned),
             // Only pull queries are forwarded.
+            views: Vec::new(),
             late_rows: 0,
             other_dropped_rows: 0,
             skipped_servers: 0,
@@ -130,6 +157,10 @@ impl From<&ProcessingError> for Warning {
             Some(dropped) if dropped.reason == DropReason::Late => {
                 warning.late_rows = dropped.count
             }
+            Some(dropped) if dropped.reason == DropReason::Failed => {
+                warning.failed_rows = dropped.count;
+                warning.failure = Some(error.message.clone());
+            }
             Some(dropped) => warning.other_dropped_rows = dropped.count,
             None => warning.failed_values = 1,
         }
@@ -142,6 +173,7 @@ impl fmt::Display for Warning {
         let kinds = [
             (self.unreadable_records, "record", "could not be read"),
             (self.failed_values, "value", "could not be computed"),
+            (self.failed_rows, "row", "had to be skipped"),
             (self.late_rows, "row", "arrived late"),
             (self.other_dropped_rows, "row", "had to be dropped"),
             (
@@ -157,7 +189,7 @@ impl fmt::Display for Warning {
                 format!("{count} {noun}{} {failure}", if count == 1 { "" } else { "s" })
             })
             .collect();
-        let mut lines = Vec::new();
+        let mut lines = self.views.clone();
         if !self.unknown_fields.is_empty() {
             let fields: Vec<_> = self.unknown_fields.iter().map(String::as_str).collect();
             lines.push(format!(

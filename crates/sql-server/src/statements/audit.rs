@@ -49,6 +49,7 @@ impl Change {
             Statement::Create(create) => ("create", create.kind.name(), create.name.as_str()),
             Statement::CreateAs(create) => ("create", create.kind.name(), create.name.as_str()),
             Statement::CreateView(create) => ("create", "view", create.name.as_str()),
+            Statement::AlterView { name, .. } => ("alter", "view", name.as_str()),
             Statement::DropView { name, .. } => ("drop", "view", name.as_str()),
             Statement::InsertSelect { target, .. } => ("insert", "stream", target.as_str()),
             Statement::Drop { kind, name, .. } => ("drop", kind.name(), name.as_str()),

@@ -48,6 +48,7 @@ fn command_id(command: &Parsed) -> String {
         Statement::Create(create) => format!("{}/{}/create", create.kind.name(), create.name),
         Statement::CreateAs(create) => format!("{}/{}/create", create.kind.name(), create.name),
         Statement::CreateView(create) => format!("view/{}/create", create.name),
+        Statement::AlterView { name, .. } => format!("view/{name}/alter"),
         Statement::DropView { name, .. } => format!("view/{name}/drop"),
         Statement::InsertSelect { target, .. } => format!("stream/{target}/create"),
         Statement::Drop { kind, name, .. } => format!("{}/{name}/drop", kind.name()),

@@ -42,9 +42,10 @@ impl DropTotals {
         totals
     }
 
-    /// Returns the number of rows that were dropped for any reason other than being late.
-    pub fn skipped_rows(&self) -> i64 {
-        let skipped = self.0.iter().filter(|(reason, _)| *reason != DropReason::Late.name());
+    /// Returns the number of rows that were dropped for any reason other than these.
+    pub fn rows_except(&self, reasons: &[DropReason]) -> i64 {
+        let is_excepted = |name: &str| reasons.iter().any(|reason| reason.name() == name);
+        let skipped = self.0.iter().filter(|(reason, _)| !is_excepted(reason));
         skipped.map(|(_, total)| total.rows).fold(0, i64::saturating_add)
     }
 

@@ -11,12 +11,14 @@ use ottla_audit::{Caller, Effects};
 use ottla_http_server::{Login, RequestInfo};
 use ottla_sql::Engine;
 use ottla_sql::engine::{columns_from_json, columns_to_json, requested_language};
+use ottla_sql::executor::on_error;
 use ottla_sql::expression::{Settings, is_enabled};
 use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{Parameter, check_size, parse_script, parse_with_parameters};
+use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::stored::{read_row, write_row};
 use ottla_sql::types::Column;
@@ -222,6 +224,12 @@ impl Session {
     /// Returns the language that the session selects, or else the server's default.
     pub fn requested_language(&self, engine: &Engine) -> Language {
         self.language.unwrap_or_else(|| requested_language(&engine.settings))
+    }
+
+    /// Returns what the session's queries do with a failed row.
+    pub fn on_error(&self, engine: &Engine) -> OnError {
+        let has_own = self.properties.contains_key(ON_ERROR_SETTING);
+        on_error(if has_own { &self.properties } else { &engine.settings })
     }
 
     /// Returns true unless the session or the server sets the setting to `false`. Requests cannot

@@ -14,6 +14,7 @@ use ottla_sql::parser::syntax::SourceKind;
 use super::{Session, describe, list, queries, repair};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{number, object, schema, strings, text};
+use crate::keys;
 use crate::overrides::OverridePolicy;
 use crate::persistent::QueryHandle;
 use crate::rights::Rights;
@@ -176,7 +177,7 @@ fn properties(server: &Server, session: &Session) -> Json {
     let overrides = OverridePolicy::from_settings(&server.config.settings);
     let is_editable = |key: &str| overrides.as_ref().is_ok_and(|overrides| overrides.allows(key));
     let property = |key: &String, value: &str| {
-        let scope = if key.starts_with("ksql.") || key.starts_with("ottla.sql.") {
+        let scope = if key.starts_with("ksql.") || keys::standard_key(key).is_some() {
             "KSQL"
         } else {
             "KAFKA"

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_sql::catalog::{PlainView, Source};
+use ottla_sql::dropped_rows::DropReason;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::row_error::OnError;
 
 use super::dropped_rows::DropTotals;
 use super::queries::{self, ListedQuery};
@@ -18,7 +20,7 @@ use crate::error::ApiError;
 use crate::json::{field, number, object, strings, text};
 use crate::select::infer_sources;
 use crate::server::Server;
-use crate::views::{RunningView, offsets, with_inputs};
+use crate::views::{RunningView, describe_failures, offsets, skip_hint, with_inputs};
 
 /// `SHOW VIEWS` must work during an outage, and then leaves out what the brokers would provide.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,10 +101,23 @@ async fn figures(
     server: &Server,
     view: &RunningView,
     remote: &[ListedQuery],
-) -> [(&'static str, Json); 9] {
+) -> [(&'static str, Json); 11] {
     let query = &view.query.query;
     let lag = tokio::time::timeout(BROKER_TIMEOUT, offsets::lag(&server.admin, query));
-    let (lag, (status, cause)) = tokio::join!(lag, status(server, view, remote));
+    let (lag, (status, cause), failures) =
+        tokio::join!(lag, status(server, view, remote), failures(server, view));
+    let (status, cause) = match failures.cause.filter(|_| status != "ERROR") {
+        Some(cause) => ("ERROR", Some(cause)),
+        None => (status, cause),
+    };
+    let on_error = view.on_error(server);
+    // The failure topic has the counts for these reasons, also from before a restart.
+    let mut excepted = vec![DropReason::Late];
+    if query.monitor.failure_topic.is_some() {
+        excepted.extend([DropReason::Unreadable, DropReason::Failed]);
+    }
+    let skipped_rows = DropTotals::new(server, &query.id, remote).rows_except(&excepted)
+        + failures.count.filter(|_| on_error == OnError::Skip).unwrap_or(0);
     let tasks = TaskFigures::new(server, &view.query, Some(remote));
     let sum = |name| number(tasks.as_ref().map_or(0, |tasks| tasks.sum(name)));
     [
@@ -112,10 +127,44 @@ async fn figures(
         ("sourceTopics", strings(&query.source_topics)),
         ("lag", lag.ok().and_then(Result::ok).map_or(Json::Null, number)),
         ("stateBytes", sum("stateBytes")),
-        ("skippedRows", number(DropTotals::new(server, &query.id, remote).skipped_rows())),
+        (
+            "onError",
+            Json::text_or_null(query.monitor.failure_topic.as_ref().map(|_| on_error.name())),
+        ),
+        ("failedRows", failures.count.map_or(Json::Null, number)),
+        ("skippedRows", number(skipped_rows)),
         ("lateRows", sum("lateRows")),
         ("heldBackBy", Json::text_or_null(tasks.as_ref().and_then(TaskFigures::holder))),
     ]
+}
+
+struct Failures {
+    /// The number of the view's own failed rows, if it is known.
+    count: Option<i64>,
+    /// Why the view cannot be read, which can also be a failed row in a view that it reads.
+    cause: Option<String>,
+}
+
+async fn failures(server: &Server, view: &RunningView) -> Failures {
+    let names = with_inputs(server, [&view.name[..]]);
+    let views: Vec<_> = names.iter().filter_map(|name| RunningView::find(server, name)).collect();
+    let counts = join_all(views.iter().map(|view| view.failed_rows(server, Duration::ZERO))).await;
+    let mut failures = Failures { count: None, cause: None };
+    for (input, failed) in views.iter().zip(counts) {
+        let Ok(failed) = failed else { continue };
+        let name = &input.name;
+        if *name == view.name {
+            failures.count = Some(failed.count);
+        }
+        if failed.count > 0 && input.on_error(server) == OnError::Fail {
+            failures.cause = Some(if *name == view.name {
+                format!("{} {}", with_period(&describe_failures(&failed)), skip_hint(name))
+            } else {
+                format!("It reads the view {name}, which has failed rows.")
+            });
+        }
+    }
+    failures
 }
 
 /// Returns a view's status on all servers, and its cause if the view needs attention.

@@ -24,11 +24,20 @@ pub(super) async fn wait(server: &Server, view: &RunningView) -> Result<(), Erro
     let report = |progress| {
         view.query.view.catch_up.send_replace(CatchUp::Pending(progress));
     };
+    wait_with(server, view, &report).await
+}
+
+/// Like [`wait`], but passes the progress to `report` instead of making the view's readers wait.
+pub(super) async fn wait_with(
+    server: &Server,
+    view: &RunningView,
+    report: &(impl Fn(ScanProgress) + Sync),
+) -> Result<(), Error> {
     for name in with_inputs(server, [&view.name[..]]).iter().filter(|name| **name != view.name) {
         // An input can be replaced in the meantime. If it is terminated, it gets no more rows.
         while let Some(input) = RunningView::find(server, name) {
             tokio::select! {
-                outcome = wait_for_one(server, &input, &report) => {
+                outcome = wait_for_one(server, &input, report) => {
                     outcome?;
                     break;
                 }
@@ -36,7 +45,7 @@ pub(super) async fn wait(server: &Server, view: &RunningView) -> Result<(), Erro
             }
         }
     }
-    wait_for_one(server, view, &report).await
+    wait_for_one(server, view, report).await
 }
 
 async fn wait_for_one(

@@ -5,6 +5,7 @@
 
 mod catch_up;
 mod disk;
+mod failures;
 pub(crate) mod offsets;
 mod progress;
 mod retention;
@@ -24,6 +25,8 @@ use crate::persistent::{QueryHandle, failover, topic_id};
 use crate::select::ScanProgress;
 use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
+use failures::FailureCounts;
+pub(crate) use failures::{describe_failures, skip_hint};
 pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
 pub(crate) use retention::lost_records;
@@ -56,6 +59,7 @@ pub(crate) struct ViewState {
     topic_loss: Mutex<Option<String>>,
     /// Locked while the gaps are loaded, so that no caller gets an outdated answer.
     gaps_loaded_at: tokio::sync::Mutex<Option<Instant>>,
+    failures: tokio::sync::Mutex<FailureCounts>,
 }
 
 /// A materialized view with its query.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::{Catalog, Source};
 use crate::parser::syntax::{NamedQuery, Query};
+use crate::row_error::OnError;
 use crate::stack::ensure_stack;
 
 /// A named subquery without state.
@@ -24,6 +25,8 @@ pub struct MaterializedView {
     pub key: ViewKey,
     /// Whether the view created its topic, and therefore deletes it.
     pub owns_topic: bool,
+    /// Whether a failed row makes reading the view fail. The query counts such rows in either case.
+    pub on_error: OnError,
     /// The topics that the view reads without a declaration, with the columns that it inferred.
     pub inferred: Vec<Arc<Source>>,
 }

@@ -231,7 +231,10 @@ impl Engine {
         let Some(query) = &plan.query else {
             return match (&parsed.statement, source) {
                 (
-                    Statement::Create(_) | Statement::CreateAs(_) | Statement::Alter { .. },
+                    Statement::Create(_)
+                    | Statement::CreateAs(_)
+                    | Statement::Alter { .. }
+                    | Statement::AlterView { .. },
                     source,
                 ) => {
                     self.add_source(source);
@@ -344,6 +347,7 @@ impl Engine {
             materialization: None,
             standard: plan.standard.clone(),
             note: None,
+            has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

@@ -143,6 +143,7 @@ impl Engine {
             materialization: Some(Materialization::for_source(source)),
             standard: None,
             note: None,
+            has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

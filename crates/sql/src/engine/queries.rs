@@ -232,6 +232,7 @@ impl Engine {
             materialization,
             standard: None,
             note: None,
+            has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
         };

@@ -13,7 +13,7 @@ use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
-use crate::executor::{PhysicalPlan, with_expiry};
+use crate::executor::{FAILURE_TOPIC_SUFFIX, PhysicalPlan, with_expiry};
 use crate::parser::syntax::{Query, SourceKind};
 use crate::rules::Rules;
 use crate::standard::Plan;
@@ -50,8 +50,8 @@ impl Engine {
         self.check_standard_settings()?;
         let tasks = self
             .earlier_topics(id, HASH_MARKER)
+            .find(|(topic, _)| !topic.ends_with(FAILURE_TOPIC_SUFFIX))
             .map(|(_, partitions)| partitions)
-            .next()
             .or_else(|| plan.sources().map(|source| self.partition_count(source)).max());
         let mut new = self.lay_out(id, plan, tasks.unwrap_or(1))?;
         if self.is_headless
@@ -142,7 +142,10 @@ impl Engine {
             self.context.replay.as_ref().and_then(|replay| replay.window_retention_ms);
         let result = with_expiry(result, &plan, retention_ms);
         physical.apply_defaults(&mut config);
-        let (topology, monitor) = physical.topology(&environment, result).map_err(to_error)?;
+        let failure_topic =
+            plan.fails_rows.then(|| format!("{application_id}{FAILURE_TOPIC_SUFFIX}"));
+        let (topology, monitor) =
+            physical.topology(&environment, result, failure_topic).map_err(to_error)?;
         environment.install_gates(&topology, &mut config).map_err(to_error)?;
         let materialization = match sink.kind {
             SourceKind::Table => Some(Materialization::for_standard(
@@ -167,6 +170,7 @@ impl Engine {
             explanation,
             materialization,
             note: None,
+            has_earlier_rules: false,
             used_columns: used_view_columns(&plan),
             uses_watermark: physical.uses_watermark(),
             standard: Some(layout),

@@ -9,9 +9,12 @@ use std::sync::Arc;
 use super::{Engine, Materialization, ViewStores};
 use crate::catalog::{Source, ViewKey, WINDOW_COLUMNS, is_reserved};
 use crate::datum::{Datum, Row};
+use crate::dropped_rows::{DropReason, DroppedRows};
+use crate::executor::on_error;
 use crate::expression::{Scope, TypedExpr};
 use crate::parser::syntax::{Comparison, Expr, Query};
 use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
+use crate::row_error::OnError;
 use crate::rules::Language;
 use crate::standard::{Operation, Plan, Scan};
 use crate::types::{Column, SqlType};
@@ -35,6 +38,9 @@ pub struct PullQuery {
     pub limit: Option<usize>,
     /// Receives the errors of expressions, without a query ID.
     pub reporter: Option<ErrorReporter>,
+    /// What the query does with a failed row, or `None` if its failed operations are NULL. The
+    /// reporter gets each failed row in either case.
+    pub on_error: Option<OnError>,
     /// The first step reads the columns of [`Source::row_columns`].
     pub(super) steps: Vec<RowStep>,
     location: LocationColumns,
@@ -47,28 +53,32 @@ pub(super) enum RowStep {
 
 impl PullQuery {
     /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
-    /// clause.
+    /// clause or fails.
     pub fn result_row(&self, stored: &Row) -> Option<Row> {
         let report = |message: &str| {
             if let Some(reporter) = &self.reporter {
                 let location = self.location.read(&stored[..]);
-                reporter(ProcessingError::new("", message.to_owned(), location, None));
+                let dropped = self.on_error.map(|_| DroppedRows::one(DropReason::Failed));
+                reporter(ProcessingError::new("", message.to_owned(), location, dropped));
             }
         };
         let evaluate = |expression: &TypedExpr, row: &Row| {
             let held_bytes = Cell::new(0);
             let scope =
                 Scope { on_error: Some(&report), ..Scope::new(row[..].into(), &held_bytes) };
-            (expression.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default()
+            let value = (expression.eval)(scope).inspect_err(|message| report(message));
+            value.ok().or_else(|| self.on_error.is_none().then_some(Datum::Null))
         };
         let mut projected = None;
         for step in &self.steps {
             let row = projected.as_ref().unwrap_or(stored);
             match step {
-                RowStep::Filter(condition) if evaluate(condition, row) == Datum::Boolean(true) => {}
+                RowStep::Filter(condition) if evaluate(condition, row)? == Datum::Boolean(true) => {
+                }
                 RowStep::Filter(_) => return None,
                 RowStep::Project(values) => {
-                    projected = Some(values.iter().map(|value| evaluate(value, row)).collect());
+                    let values = values.iter().map(|value| evaluate(value, row));
+                    projected = Some(values.collect::<Option<_>>()?);
                 }
             }
         }
@@ -88,6 +98,7 @@ impl Engine {
             keys: None,
             limit: None,
             reporter: None,
+            on_error: None,
             steps: Vec::new(),
             location: LocationColumns::new(&source.row_columns()),
         })
@@ -130,6 +141,7 @@ impl Engine {
         let columns = plan.result().columns.iter();
         pull.columns = columns.map(|(name, kind)| Column::value(name, kind.clone())).collect();
         pull.limit = plan.limit;
+        pull.on_error = Some(on_error(&self.settings));
         Some(pull)
     }
 

@@ -24,6 +24,7 @@ pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
         mode: QueryMode::OneTime,
         form: QueryForm::Ksqldb,
         skipped_times: SkippedTimes::InvalidAndFuture,
+        fails_rows: false,
         nodes,
         selected: columns.len(),
         order: Vec::new(),

@@ -206,6 +206,7 @@ impl Engine {
         let is_inferred = |name: &&str| resolved.inferred.iter().any(|topic| topic.name == *name);
         let has_earlier_rules = self.view_rules() == Rules::Standard;
         let running = self.running.get_mut(id).expect("a query is registered when it is built");
+        running.has_earlier_rules = has_earlier_rules;
         if has_earlier_rules {
             running.note = earlier_rules::note(sink, &resolved.query, &self.functions);
         }

@@ -10,7 +10,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::QueryEnvironment;
 use crate::dropped_rows::DropReason;
-use crate::limits::RecordLimits;
+use crate::limits::{RecordLimits, RecordOutline};
 use crate::processing_errors::RecordLocation;
 use crate::processing_errors::location_of;
 
@@ -116,7 +116,9 @@ impl Gate for TopicGate {
     }
 
     fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
-        let Some(cause) = self.limits.rejection(record, content) else {
+        let LeavingRecord { key_bytes, value_bytes, headers, timestamp, now, .. } = *record;
+        let outline = RecordOutline { key_bytes, value_bytes, headers, timestamp, now };
+        let Some(cause) = self.limits.rejection(&outline, content) else {
             self.check_expiry(record);
             return true;
         };

@@ -231,6 +231,7 @@ mod tests {
         Plan {
             form: crate::standard::QueryForm::Relational,
             skipped_times: crate::standard::plan::SkippedTimes::None,
+            fails_rows: true,
             mode: QueryMode::OneTime,
             nodes: vec![node],
             selected: 1,

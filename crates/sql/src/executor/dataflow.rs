@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
+use super::failure::Failure;
 use super::operator::{Context, Operator, State};
 use super::physical::{Action, PhysicalPlan, Stage, Step, StepId};
 use super::progress::Progress;
@@ -26,7 +27,9 @@ pub(super) trait Host {
 
     fn output(&mut self, batch: Batch) -> Result<()>;
 
-    fn report(&mut self, origin: Option<u32>, message: &str);
+    fn fail(&mut self, failure: Failure<'_>);
+
+    fn log(&mut self, origin: Option<u32>, message: &str);
 
     fn report_dropped(&mut self, dropped: DroppedRows, message: &str);
 
@@ -327,8 +330,17 @@ impl Context for StepContext<'_> {
         Ok(())
     }
 
-    fn report(&mut self, origin: Option<u32>, message: &str) {
-        self.host.report(origin, message);
+    fn fails_rows(&self) -> bool {
+        self.plan.fails_rows
+    }
+
+    fn fail(&mut self, failure: Failure<'_>) {
+        let id = failure.id.filter(|_| self.plan.steps[self.id].retracts);
+        self.host.fail(Failure { id, ..failure });
+    }
+
+    fn log(&mut self, origin: Option<u32>, message: &str) {
+        self.host.log(origin, message);
     }
 
     fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {

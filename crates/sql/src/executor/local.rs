@@ -8,12 +8,13 @@ use ottla_streams_core::task::batch::Confirmation;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
+use super::failure::{Failure, FailureChanges, failed_row};
 use super::operator::State;
 use super::physical::{Action, PhysicalPlan, Stage, StepId};
 use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
-use super::{MEMORY_LIMIT, number_setting};
+use super::{MEMORY_LIMIT, number_setting, on_error};
 use crate::batch::Batch;
 use crate::budget::{MemoryBudget, Reservation};
 use crate::dropped_rows::DroppedRows;
@@ -21,6 +22,7 @@ use crate::environment::QueryEnvironment;
 use crate::expression::{Settings, Supervisor, reserve_values};
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
+use crate::row_error::OnError;
 use crate::standard::plan::Plan;
 
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
@@ -52,10 +54,25 @@ struct Storage {
     memory_limit: usize,
     /// The memory of each step's operator.
     operator_memory: Vec<Reservation>,
-    /// The memory of `state` and `waiting`.
+    /// The memory of `state`, `waiting` and `failures`.
     own_memory: Reservation,
     supervisor: Arc<Supervisor>,
     reporting: Option<(String, ErrorReporter)>,
+    on_error: OnError,
+    failures: FailureChanges,
+    /// Whether the dataflow is being flushed, which passes each step's rows on before any later step
+    /// emits its own.
+    is_flushing: bool,
+}
+
+impl Storage {
+    /// Fails if a row has failed, unless such rows are skipped.
+    fn check_failures(&self, is_flushed: bool) -> Result<()> {
+        if self.on_error == OnError::Skip {
+            return Ok(());
+        }
+        self.failures.cause(is_flushed).map_or(Ok(()), |cause| Err(failed_row(cause)))
+    }
 }
 
 struct Waiting {
@@ -93,6 +110,9 @@ impl LocalQuery {
             own_memory: budget.reserve(),
             supervisor: Supervisor::new(&MemoryBudget::unlimited(), || false),
             reporting: environment.reporting.clone(),
+            on_error: on_error(settings),
+            failures: FailureChanges::default(),
+            is_flushing: false,
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), Stage::Main);
         Ok(Self { plan, inputs, awaited_topics, dataflow, storage, has_started: false })
@@ -157,7 +177,7 @@ impl LocalQuery {
             input.read(records, backlog, now, &mut self.dataflow, &mut host)?;
             self.dataflow.check_limits(&host)?;
         }
-        Ok(())
+        self.storage.check_failures(false)
     }
 
     /// Emits everything that a push query can emit, given each partition's backlog. Returns true if
@@ -172,6 +192,7 @@ impl LocalQuery {
         for (topic, input) in &mut self.inputs {
             input.tick(&|partition| backlog(topic, partition), now, dataflow);
         }
+        self.storage.is_flushing = true;
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
         if !std::mem::replace(&mut self.has_started, true) {
             dataflow.start(true, &mut host)?;
@@ -195,6 +216,9 @@ impl LocalQuery {
             has_more = dataflow.flush(&mut host)?;
         }
         dataflow.check_limits(&host)?;
+        self.storage.is_flushing = false;
+        self.storage.check_failures(true)?;
+        self.storage.failures.take(self.storage.reporting.as_ref());
         Ok(has_more)
     }
 
@@ -205,7 +229,8 @@ impl LocalQuery {
         }
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
         while self.dataflow.advance(&mut host)? {}
-        self.dataflow.check_limits(&host)
+        self.dataflow.check_limits(&host)?;
+        self.storage.check_failures(true)
     }
 
     /// Emits the remaining rows of a one-time query.
@@ -220,7 +245,7 @@ impl LocalQuery {
             }
         }
         while self.dataflow.advance(&mut host)? {}
-        Ok(())
+        self.storage.check_failures(true)
     }
 }
 
@@ -281,10 +306,21 @@ impl Host for LocalHost<'_, '_> {
     }
 
     fn output(&mut self, batch: Batch) -> Result<()> {
+        self.storage.check_failures(self.storage.is_flushing)?;
         (self.output)(batch)
     }
 
-    fn report(&mut self, origin: Option<u32>, message: &str) {
+    fn fail(&mut self, failure: Failure<'_>) {
+        let Storage { failures, on_error, reporting, .. } = self.storage;
+        // A failure that ends the query skips no row.
+        failures.add(
+            failure,
+            self.records,
+            reporting.as_ref().filter(|_| *on_error == OnError::Skip),
+        );
+    }
+
+    fn log(&mut self, origin: Option<u32>, message: &str) {
         report_row(self.storage.reporting.as_ref(), self.records, origin, message, None);
     }
 
@@ -295,7 +331,9 @@ impl Host for LocalHost<'_, '_> {
     fn check_limits(&self, step: StepId, bytes: usize) -> Result<()> {
         let storage = &*self.storage;
         check_supervisor(&storage.supervisor)?;
+        storage.check_failures(false)?;
         reserve(&storage.operator_memory[step], bytes)?;
-        reserve(&storage.own_memory, storage.state.memory_bytes() + storage.waiting_bytes)
+        let own_bytes = storage.state.memory_bytes() + storage.failures.memory_bytes();
+        reserve(&storage.own_memory, own_bytes + storage.waiting_bytes)
     }
 }

@@ -64,6 +64,7 @@ impl<'a> LoweredQuery<'a> {
             mode: QueryMode::Persistent,
             form: QueryForm::Ksqldb,
             skipped_times: SkippedTimes::InvalidAndFuture,
+            fails_rows: false,
             nodes: Vec::new(),
             selected: result.len(),
             order: Vec::new(),
@@ -95,7 +96,7 @@ impl<'a> LoweredQuery<'a> {
         let sink = stream_sink(self.sink, encoder.with_inherited_nulls(self.inherited_nulls));
         let physical = PhysicalPlan::new(&self.plan, 1, settings)?;
         PhysicalPlan { limits_rows: false, ..physical }
-            .topology(environment, sink)
+            .topology(environment, sink, None)
             .map(|(topology, _)| topology)
             .map_err(to_error)
     }

@@ -13,6 +13,8 @@ mod dataflow;
 mod distribution;
 mod entries;
 mod explain;
+mod failure;
+mod failure_log;
 mod local;
 mod lowering;
 mod operator;
@@ -41,6 +43,8 @@ mod window_expiry;
 use std::str::FromStr;
 
 pub use distribution::ResultPartitioner;
+pub use failure::{FailedRows, statement_error};
+pub use failure_log::FAILURE_TOPIC_SUFFIX;
 pub use local::LocalQuery;
 pub(crate) use local::{check_supervisor, query_budget};
 pub(crate) use lowering::LoweredQuery;
@@ -53,6 +57,7 @@ pub(crate) use window_expiry::with_expiry;
 
 use crate::error::{Error, Result};
 use crate::expression::Settings;
+use crate::row_error::{ON_ERROR_SETTING, OnError};
 
 /// The setting for how far a partition's watermark stays behind its highest event time.
 pub const WATERMARK_DELAY: &str = "ottla.sql.watermark.delay.ms";
@@ -60,6 +65,12 @@ pub const WATERMARK_DELAY: &str = "ottla.sql.watermark.delay.ms";
 pub const WATERMARK_IDLE: &str = "ottla.sql.watermark.idle.ms";
 /// The setting that limits the memory of a one-time query or a standard push query.
 pub const MEMORY_LIMIT: &str = "ottla.sql.query.memory.max.bytes";
+
+/// Returns what a one-time query or a subscription does with a failed row.
+pub fn on_error(settings: &Settings) -> OnError {
+    let choice = settings.get(ON_ERROR_SETTING).and_then(|name| OnError::parse(name).ok());
+    choice.unwrap_or_default()
+}
 
 /// Returns the value of a numeric setting, or `default` if it is not set.
 fn number_setting<T: FromStr>(settings: &Settings, name: &str, default: T) -> Result<T> {

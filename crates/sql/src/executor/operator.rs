@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_streams_core::Result;
 
+use super::failure::Failure;
 use super::progress::Progress;
 use crate::batch::Batch;
 use crate::dropped_rows::{DropReason, DroppedRows};
@@ -82,12 +83,32 @@ pub(crate) trait Context: State {
     /// Passes rows to the next operators, which process them before this returns.
     fn emit(&mut self, batch: Batch) -> Result<()>;
 
+    /// Returns true if an operation that fails makes its row fail. The operator then leaves the row
+    /// out. Otherwise, the operation is NULL.
+    fn fails_rows(&self) -> bool {
+        false
+    }
+
+    /// Counts a failed row or its retraction. Only for a query that [`fails_rows`](Self::fails_rows).
+    fn fail(&mut self, _failure: Failure<'_>) {
+        unreachable!("the query's rows do not fail")
+    }
+
     /// Writes to the processing log. `origin` is the row's entry in [`Batch::origins`], if any.
-    fn report(&mut self, origin: Option<u32>, message: &str);
+    fn log(&mut self, origin: Option<u32>, message: &str);
+
+    /// Reports an operation that has failed for a row that is never retracted.
+    fn report(&mut self, origin: Option<u32>, message: &str) {
+        if self.fails_rows() {
+            self.fail(Failure { origin, ..Failure::lasting(message) });
+        } else {
+            self.log(origin, message);
+        }
+    }
 
     /// Counts rows that the operator drops, and writes to the processing log.
     fn report_dropped(&mut self, _dropped: DroppedRows, message: &str) {
-        self.report(None, message);
+        self.log(None, message);
     }
 
     /// Counts and logs rows with this time that arrived after their result was final.

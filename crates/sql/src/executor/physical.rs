@@ -34,6 +34,8 @@ pub(crate) struct PhysicalPlan {
     pub(super) declared_idle_ms: i64,
     pub(super) form: QueryForm,
     pub(super) skipped_times: SkippedTimes,
+    /// See [`Plan::fails_rows`].
+    pub(super) fails_rows: bool,
     /// The value of [`WATERMARK_DELAY`](super::WATERMARK_DELAY), unless a `GRACE PERIOD` replaces it.
     pub(super) delay_ms: i64,
     /// Whether an oversized row fails the query. A ksqlDB statement has no such limit.
@@ -69,6 +71,8 @@ pub(super) struct Step {
     pub uses_watermark: bool,
     /// Whether only the first input causes output.
     pub follows_first_input: bool,
+    /// Whether a row that fails in this step can be retracted.
+    pub retracts: bool,
 }
 
 impl Step {

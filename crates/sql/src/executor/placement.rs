@@ -25,7 +25,7 @@ use crate::standard::plan::{
     Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm, QueryMode, Rank,
     Recursion, Scalar, Scan, TimeBounds, Windows,
 };
-use crate::types::Columns;
+use crate::types::{Columns, SqlType};
 
 const DEFAULT_DELAY_MS: i64 = 1000;
 const DEFAULT_IDLE_MS: i64 = 10_000;
@@ -70,6 +70,7 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         delay_ms: delay_ms(plan, settings)?,
         form: plan.form,
         skipped_times: plan.skipped_times,
+        fails_rows: plan.fails_rows,
         limits_rows: true,
         result_partitioner: ResultPartitioner {
             partitions,
@@ -199,7 +200,7 @@ impl<'a> Placement<'a> {
 
     fn table_functions(&mut self, node: &Node, calls: &[TableFunctionCall]) -> Placed {
         let mut calls = calls.to_vec();
-        if self.plan.mode == QueryMode::OneTime {
+        if self.plan.mode == QueryMode::OneTime && !self.plan.fails_rows {
             // An array that is too large would be NULL, and its rows would be missing.
             for argument in calls.iter_mut().flat_map(|call| &mut call.arguments) {
                 *argument = failing_if_too_large(argument);
@@ -226,11 +227,17 @@ impl<'a> Placement<'a> {
             return records;
         }
         let key = node.key.as_ref().expect("a table's scan includes its key");
+        let mut stored = node.clone();
+        if self.plan.fails_rows {
+            stored.columns.push(("FAILURE".to_owned(), SqlType::String));
+            self.physical.steps[records.step].columns.clone_from(&stored.columns);
+        }
         let records = self.group_by(Placed { content: Content::Upserts, ..records }, key);
-        let action = Action::Run(latest::latest(node, self.plan.mode));
+        let action = Action::Run(latest::latest(&stored, self.plan.mode));
         let description = format!("Latest row by {}", column_names(&node.columns, key));
         let step = self.add(action, &[records.step], &node.columns, description);
         self.add_state(step, format!("latest {key:?}"), "one row per key");
+        self.physical.steps[step].retracts = node.kind == SourceKind::Table;
         let unique_key = TrackedKey::new(key.iter().copied());
         Placed { step, content: Content::Changes, unique_key, ..records }
     }

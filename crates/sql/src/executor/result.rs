@@ -10,11 +10,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use ottla_streams_core::serde::{Serde, SerdeRef};
 use ottla_streams_core::store::StoreBuilder;
 use ottla_streams_core::task::InputRecord;
-use ottla_streams_core::task::batch::BatchContext;
+use ottla_streams_core::task::batch::{BatchContext, OutputRecord};
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::Window;
 use ottla_streams_core::{Error, ErrorKind, Result, Stores};
 
+use super::failure::Failure;
+use super::failure_log::FailureLog;
 use super::sink::SinkEncoder;
 use super::{ResultSink, ResultWriter};
 use crate::batch::{Batch, BatchBuilder};
@@ -137,6 +139,7 @@ impl ResultWriter for StreamWriter {
         batch: &Batch,
         records: &[InputRecord],
         output: usize,
+        failures: Option<&mut FailureLog>,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
         if self.routing == Routing::Undecided {
@@ -148,14 +151,31 @@ impl ResultWriter for StreamWriter {
             self.routing = if is_equal { Routing::Task } else { Routing::Producer };
         }
         let partition = (self.routing == Routing::Task).then(|| context.partition());
-        self.encoder.encode(batch, records, &mut |row, mut record| {
+        let now = context.now();
+        let source = |row| batch.origin(row).and_then(|origin| records.get(origin as usize));
+        let mut send = |row, mut record: OutputRecord| {
             record.partition = partition;
             if self.is_view {
-                record.timestamp = context.now();
+                record.timestamp = now;
             }
-            let source = batch.origin(row).and_then(|origin| records.get(origin as usize));
-            context.send(output, record, source).map(drop)
-        })
+            context.send(output, record, source(row)).map(drop)
+        };
+        let Some(failures) = failures else {
+            return self.encoder.encode(batch, records, &mut send);
+        };
+        for (row, &weight) in batch.weights.iter().enumerate() {
+            match self.encoder.encode_checked(batch, row, source(row), now)? {
+                Ok(record) => {
+                    let copies = usize::try_from(weight).expect("a stream's rows are only added");
+                    std::iter::repeat_n(record, copies).try_for_each(|copy| send(row, copy))?;
+                }
+                Err(cause) => {
+                    let origin = batch.origin(row);
+                    failures.add(Failure { weight, origin, ..Failure::lasting(&cause) }, records);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -173,8 +193,12 @@ impl ResultWriter for TableWriter {
         batch: &Batch,
         records: &[InputRecord],
         output: usize,
+        failures: Option<&mut FailureLog>,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
+        if let Some(failures) = failures {
+            return self.write_checked(batch, output, failures, context);
+        }
         let Self { encoder, store, is_view } = self;
         let values = batch.select(&store.values);
         let mut key_buffer = RowBuffer::new();
@@ -196,6 +220,54 @@ impl ResultWriter for TableWriter {
             }
             Ok(())
         })
+    }
+}
+
+impl TableWriter {
+    /// Writes a view's changes. A key whose row cannot be written has a failure, and no row.
+    fn write_checked(
+        &mut self,
+        batch: &Batch,
+        output: usize,
+        failures: &mut FailureLog,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        let Self { encoder, store, .. } = self;
+        let now = context.now();
+        let values = batch.select(&store.values);
+        let mut key_buffer = RowBuffer::new();
+        let mut value_buffer = RowBuffer::new();
+        for row in 0..batch.len() {
+            let key = key_buffer.fill(store.key.len(), |out| batch.write_key(row, &store.key, out));
+            let key_bytes = key.cast::<Vec<u8>>()?;
+            let was_rejected = failures.retract_rejection(key_bytes, context)?;
+            let is_deletion = batch.weights[row] < 0;
+            if was_rejected && is_deletion {
+                continue;
+            }
+            let cause = match encoder.encode_checked(batch, row, None, now)? {
+                Ok(record) => {
+                    let value = (!is_deletion).then(|| {
+                        value_buffer.fill(store.values.len(), |out| values.write_row(row, out))
+                    });
+                    if store.put(context, batch, row, key, value, now)? {
+                        context.send_with_state(output, record)?;
+                        continue;
+                    }
+                    encoder.rejection("it is too large for the changelog of the view's store")
+                }
+                Err(cause) => cause,
+            };
+            failures.reject(key_bytes, &cause);
+            let deletion = Batch { weights: vec![-1], ..batch.take(&[row]) };
+            if !was_rejected
+                && let Ok(record) = encoder.encode_checked(&deletion, 0, None, now)?
+                && store.put(context, batch, row, key, None, now)?
+            {
+                context.send_with_state(output, record)?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -22,8 +22,10 @@ use crate::environment::serdes::{CodecSerde, serialization_error, windowed};
 use crate::environment::{QueryEnvironment, TimestampReader, has_nullable_value};
 use crate::formats::FormatKind;
 use crate::formats::codec::CodecRef;
+use crate::limits::{RecordLimits, RecordOutline};
 use crate::parser::syntax::SourceKind;
 use crate::row::RowValue;
+use crate::row_error::UNWRITABLE;
 use crate::types::ColumnRole;
 
 /// The size of the allocations that consecutive keys or values share.
@@ -48,6 +50,7 @@ pub(crate) struct SinkEncoder {
     inherited_nulls: InheritedNulls,
     /// The reader and the column for the sink's `TIMESTAMP` property.
     timestamps: Option<(TimestampReader, usize)>,
+    limits: RecordLimits,
     environment: QueryEnvironment,
 }
 
@@ -108,6 +111,11 @@ impl SinkEncoder {
             only_null,
             inherited_nulls: InheritedNulls::None,
             timestamps,
+            limits: environment
+                .limits
+                .as_ref()
+                .map(|all| all.for_topic(&format.topic))
+                .unwrap_or_default(),
             environment: environment.clone(),
         })
     }
@@ -165,6 +173,41 @@ impl SinkEncoder {
             }
         }
         Ok(())
+    }
+
+    /// Returns the record for a view's row, which is written at the time `now`. The inner error says
+    /// why the row cannot be written, and is not reported.
+    pub fn encode_checked(
+        &mut self,
+        batch: &Batch,
+        row: usize,
+        source: Option<&InputRecord>,
+        now: i64,
+    ) -> Result<std::result::Result<OutputRecord, String>> {
+        if self.is_table && !self.has_key(batch, row, source) {
+            return Ok(Err(self.rejection("the key is null, which its format cannot hold")));
+        }
+        let record = match self.encode_row(batch, row, source) {
+            Ok(record) => record.expect("a view's row has no time column"),
+            Err(error) if error.kind() == ErrorKind::Serialization => {
+                return Ok(Err(self.rejection(error.message())));
+            }
+            Err(error) => return Err(error),
+        };
+        let parts = [record.key.as_deref(), record.value.as_deref()];
+        let [key_bytes, value_bytes] = parts.map(|part| part.map(<[u8]>::len));
+        let headers = &record.headers;
+        let outline = RecordOutline { key_bytes, value_bytes, headers, timestamp: now, now };
+        let content = || parts.map(Option::unwrap_or_default).concat();
+        Ok(match self.limits.rejection(&outline, &content) {
+            Some(cause) => Err(self.rejection(&cause)),
+            None => Ok(OutputRecord { timestamp: now, ..record }),
+        })
+    }
+
+    /// Returns the message for a row that cannot be written.
+    pub fn rejection(&self, cause: &str) -> String {
+        format!("{UNWRITABLE} to {}: {cause}", self.key.topic)
     }
 
     /// Returns a row's record, or `None` if the row is skipped.

@@ -9,6 +9,7 @@ use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::value::Value;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
+use super::failure::{Failure, shortened};
 use crate::batch::{Batch, ValueRef, Vector};
 use crate::datum::Datum;
 use crate::dropped_rows::DropReason;
@@ -21,6 +22,7 @@ use crate::parser::syntax::SourceKind;
 use crate::processing_errors::location_of;
 use crate::processing_errors::{ProcessingError, RecordLocation};
 use crate::row::RowValue;
+use crate::row_error::UNREADABLE;
 use crate::standard::plan::{Scan, SkippedTimes};
 use crate::types::SqlType;
 
@@ -28,6 +30,9 @@ use crate::types::SqlType;
 ///
 /// A stream's rows have the weight 1. A table's rows are upserts with the weight 1, and tombstones
 /// with the weight -1 and no value columns. Invalid records are reported and skipped.
+///
+/// If the query's rows can fail, a table has one more column. A record whose value is unreadable is
+/// an upsert that has the cause in this column.
 #[derive(Clone)]
 pub(crate) struct SourceReader {
     scan: Scan,
@@ -45,13 +50,24 @@ pub(crate) struct SourceReader {
     value_codec: CodecRef,
     timestamps: TimestampReader,
     skipped_times: SkippedTimes,
+    fails_rows: bool,
     /// The highest time read so far, or -1.
     highest_time: i64,
     environment: QueryEnvironment,
 }
 
+/// What has become of a record.
+enum Outcome {
+    /// A row with this time.
+    Row(i64),
+    Skipped,
+    Unreadable(Error),
+}
+
 impl SourceReader {
-    pub fn new(scan: &Scan, environment: &QueryEnvironment) -> Result<Self> {
+    pub fn new(scan: &Scan, fails_rows: bool, environment: &QueryEnvironment) -> Result<Self> {
+        let skips_unused_columns = environment.skips_unused_columns || fails_rows;
+        let environment = &QueryEnvironment { skips_unused_columns, ..environment.clone() };
         let source = &scan.source;
         let value_count = source.value().count();
         let timestamps = environment.column_timestamps(source);
@@ -83,6 +99,7 @@ impl SourceReader {
             value_codec,
             timestamps,
             skipped_times: SkippedTimes::InvalidAndFuture,
+            fails_rows,
             highest_time: -1,
             environment: environment.clone(),
         })
@@ -97,16 +114,44 @@ impl SourceReader {
     }
 
     /// Decodes records. `now` is the wall-clock time. The rows' origins are indexes into `records`.
-    pub fn read(&mut self, records: &[InputRecord], now: i64) -> Result<Batch> {
+    /// `fail` receives the failures that no later record can retract.
+    pub fn read(
+        &mut self,
+        records: &[InputRecord],
+        now: i64,
+        fail: &mut dyn FnMut(Failure<'_>),
+    ) -> Result<Batch> {
         let is_table = self.scan.source.kind == SourceKind::Table;
         let vector = |kind: &SqlType| Vector::with_capacity(kind, records.len());
         let mut vectors: Vec<_> = self.types.iter().map(|kind| kind.as_ref().map(vector)).collect();
         let mut weights = Vec::with_capacity(records.len());
         let mut times = Vec::with_capacity(records.len());
         let mut origins = Vec::with_capacity(records.len());
+        let mut causes = Vector::new(&SqlType::String);
         for (origin, record) in (0..).zip(records) {
-            let Some(time) = self.read_record(record, &mut vectors, weights.len(), now)? else {
-                resize(&mut vectors, weights.len());
+            let row = weights.len();
+            let mut outcome = self.read_record(record, &mut vectors, row, now)?;
+            if let Outcome::Unreadable(error) = &outcome {
+                let cause = self.check_unreadable(record, error)?;
+                resize(&mut vectors, row);
+                let key = InputRecord { value: None, ..record.clone() };
+                if is_table
+                    && self.fails_rows
+                    && let time @ Outcome::Row(_) =
+                        self.read_record(&key, &mut vectors, row, now)?
+                {
+                    causes.resize(row);
+                    causes.push(Datum::string(cause));
+                    outcome = time;
+                } else {
+                    self.report_unreadable(record, error);
+                    if self.fails_rows {
+                        fail(Failure { is_logged: true, ..Failure::lasting(&cause) });
+                    }
+                }
+            }
+            let Outcome::Row(time) = outcome else {
+                resize(&mut vectors, row);
                 continue;
             };
             self.highest_time = self.highest_time.max(time);
@@ -120,23 +165,23 @@ impl SourceReader {
             Some(vector) => vector.clone().expect("every column of the scan is needed"),
             None => Arc::new(Vector::from_booleans(origins.iter().map(has_value))),
         };
-        Ok(Batch {
-            columns: self.scan.columns.iter().map(column).collect(),
-            weights,
-            times,
-            origins,
-        })
+        let mut columns: Vec<_> = self.scan.columns.iter().map(column).collect();
+        if is_table && self.fails_rows {
+            causes.resize(weights.len());
+            columns.push(Arc::new(causes));
+        }
+        Ok(Batch { columns, weights, times, origins })
     }
 
-    /// Appends a record to the vectors as row number `row`, and returns its time. Returns `None` if
-    /// the record is skipped, and the caller must then remove what was appended.
+    /// Appends a record to the vectors as row number `row`. If it does not become a row, the caller
+    /// must remove what was appended.
     fn read_record(
         &self,
         record: &InputRecord,
         vectors: &mut [Option<Vector>],
         row: usize,
         now: i64,
-    ) -> Result<Option<i64>> {
+    ) -> Result<Outcome> {
         let values = &mut vectors[..self.value_count];
         let borrowed_key = match (&self.plain_key_codec, &record.key) {
             (Some(codec), Some(bytes)) => codec.borrow_single_column(bytes),
@@ -145,7 +190,7 @@ impl SourceReader {
         let keys = self.keys.as_ref().filter(|_| borrowed_key.is_none());
         let key = match self.deserialize(record, keys, values, row) {
             Ok(key) => key,
-            Err(error) => return self.skip_unreadable(record, error).map(|()| None),
+            Err(error) => return Ok(Outcome::Unreadable(error)),
         };
         let (key, window) = split_key(key.as_ref());
         let key_column = |index: usize| match borrowed_key {
@@ -162,19 +207,21 @@ impl SourceReader {
         let row_time = if self.skipped_times == SkippedTimes::None {
             self.timestamps.any_time(time_column, record.timestamp)
         } else {
-            let Some(time) = self.time(record, time_column, now)? else { return Ok(None) };
+            let Some(time) = self.time(record, time_column, now)? else {
+                return Ok(Outcome::Skipped);
+            };
             Some(time)
         };
         let timestamp = row_time.filter(|time| *time >= 0).unwrap_or(record.timestamp.max(0));
         if record.value.is_none() && !self.reads_null_values {
-            return Ok(None);
+            return Ok(Outcome::Skipped);
         }
         if self.scan.source.kind == SourceKind::Table
             && borrowed_key.is_none()
             && (key.is_empty() || self.scan.source.view.is_none() && matches!(key, [Datum::Null]))
         {
             self.environment.report_null_table_key(Some(locate(record)));
-            return Ok(None);
+            return Ok(Outcome::Skipped);
         }
         let InputRecord { partition, offset, ref headers, .. } = *record;
         let parts = RecordParts { key, window, timestamp, partition, offset, headers };
@@ -189,7 +236,7 @@ impl SourceReader {
                 }
             }
         }
-        Ok(Some(timestamp))
+        Ok(Outcome::Row(timestamp))
     }
 
     /// Appends a record's value columns to their vectors, and returns its key as read by `keys`.
@@ -233,20 +280,25 @@ impl SourceReader {
         Ok(key)
     }
 
-    /// Reports a record that cannot be deserialized, or fails if it must not be skipped.
-    fn skip_unreadable(&self, record: &InputRecord, error: Error) -> Result<()> {
-        let location = locate(record);
+    /// Describes a record that cannot be deserialized. Fails if the query must not read past it.
+    fn check_unreadable(&self, record: &InputRecord, error: &Error) -> Result<String> {
         // After a timeout, the record may be readable once the schema registry is available again.
         if error.kind() == ErrorKind::Timeout || self.environment.fails_on_unreadable {
-            let message =
-                format!("Cannot read the record{}: {}", location.describe(), error.message());
-            return Err(Error::new(ErrorKind::Streams, message).caused_by(error));
+            let message = format!("{UNREADABLE}{}: {}", locate(record).describe(), error.message());
+            return Err(Error::new(ErrorKind::Streams, message).caused_by(error.clone()));
         }
+        let InputRecord { topic, partition, offset, .. } = record;
+        Ok(shortened(&format!(
+            "{UNREADABLE} in topic {topic}, partition {partition}, at offset {offset}: {}",
+            error.message()
+        )))
+    }
+
+    fn report_unreadable(&self, record: &InputRecord, error: &Error) {
         if let Some((query, reporter)) = &self.environment.reporting {
             let value = record.value.clone();
-            reporter(ProcessingError::unreadable(query, error.message(), location, value));
+            reporter(ProcessingError::unreadable(query, error.message(), locate(record), value));
         }
-        Ok(())
     }
 
     /// Returns a record's event time, or `None` if the record is skipped.

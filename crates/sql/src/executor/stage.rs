@@ -8,6 +8,8 @@ use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::{BatchContext, BatchProcessor};
 
 use super::dataflow::{Dataflow, Host};
+use super::failure::Failure;
+use super::failure_log::FailureLog;
 use super::operator::State;
 use super::shuffle::{Inbox, Outbox};
 use super::status::{Holder, StatusTracker};
@@ -36,6 +38,8 @@ pub(super) struct StageOutput {
     /// The result's writer and the index of its output, if this stage produces the result.
     pub result: Option<(Box<dyn ResultWriter>, usize)>,
     pub reporting: Option<(String, ErrorReporter)>,
+    /// Set if the query's rows can fail.
+    pub failures: Option<FailureLog>,
     /// Whether any rows have left the dataflow since the last commit.
     pub has_uncommitted: bool,
     /// The number of late rows since the last commit.
@@ -107,6 +111,9 @@ impl StageProcessor {
         if self.dataflow.memory_bytes() > context.cache_bytes() {
             self.dataflow.evict(&mut self.output.host(&[], context))?;
         }
+        if self.output.failures.as_ref().is_some_and(FailureLog::is_full) {
+            context.request_commit();
+        }
         self.output.outbox.drain(context)
     }
 
@@ -121,6 +128,9 @@ impl StageProcessor {
 
 impl BatchProcessor for StageProcessor {
     fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        if let Some(failures) = &mut self.output.failures {
+            failures.restore(context)?;
+        }
         match &mut self.input {
             StageInput::Topic(topic) => {
                 topic.add_partition(context.partition(), context.partition_time(0));
@@ -170,6 +180,9 @@ impl BatchProcessor for StageProcessor {
                 received.records
             }
         };
+        if let Some(failures) = &mut self.output.failures {
+            failures.on_consumed(input, &records[..consumed]);
+        }
         self.end_turn(context)?;
         Ok(consumed)
     }
@@ -216,6 +229,9 @@ impl BatchProcessor for StageProcessor {
 
     fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
         self.dataflow.save(&mut self.output.host(&[], context))?;
+        if let Some(failures) = &mut self.output.failures {
+            failures.save(context)?;
+        }
         if let Some(pacer) = &mut self.pacer {
             pacer.on_commit(context.now());
             self.output.outbox.send_watermark(&self.dataflow, context)?;
@@ -282,10 +298,16 @@ impl Host for TaskHost<'_, '_> {
     fn output(&mut self, batch: Batch) -> Result<()> {
         self.output.has_uncommitted = true;
         let (writer, output) = self.output.result.as_mut().expect("this stage has the result");
-        writer.write(&batch, self.records, *output, self.context)
+        writer.write(&batch, self.records, *output, self.output.failures.as_mut(), self.context)
     }
 
-    fn report(&mut self, origin: Option<u32>, message: &str) {
+    fn fail(&mut self, failure: Failure<'_>) {
+        self.output.has_uncommitted = true;
+        let failures = self.output.failures.as_mut().expect("the query's rows can fail");
+        failures.add(failure, self.records);
+    }
+
+    fn log(&mut self, origin: Option<u32>, message: &str) {
         report_row(self.output.reporting.as_ref(), self.records, origin, message, None);
     }
 

@@ -29,6 +29,9 @@ pub struct QueryMonitor {
     pub uses_watermark: bool,
     /// The highest number of repartition topics that a row passes, counting each time.
     pub shuffle_depth: usize,
+    /// The compacted topic in which the tasks count their failed rows, if rows can fail. Whoever runs
+    /// the query must create it.
+    pub failure_topic: Option<String>,
     tasks: Arc<Mutex<BTreeMap<i32, Weak<TaskStatus>>>>,
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use ottla_streams_core::Result;
 
+use super::failure::Failure;
 use super::operator::{Context, State};
 pub(crate) use super::state::MemoryState;
 use crate::batch::Batch;
@@ -12,6 +13,8 @@ pub(crate) struct TestContext {
     pub state: MemoryState,
     pub emitted: Vec<Batch>,
     pub reports: Vec<String>,
+    /// The number of failed rows, if rows can fail.
+    pub failed_rows: Option<i64>,
 }
 
 impl MemoryState {
@@ -44,7 +47,15 @@ impl Context for TestContext {
         Ok(())
     }
 
-    fn report(&mut self, _origin: Option<u32>, message: &str) {
+    fn fails_rows(&self) -> bool {
+        self.failed_rows.is_some()
+    }
+
+    fn fail(&mut self, failure: Failure<'_>) {
+        *self.failed_rows.as_mut().expect("rows can fail") += failure.weight;
+    }
+
+    fn log(&mut self, _origin: Option<u32>, message: &str) {
         self.reports.push(message.to_owned());
     }
 }

@@ -45,7 +45,7 @@ impl TopicInput {
         let mut scans = Vec::new();
         for (step, scan) in plan.scans(topic) {
             let declared_delay_ms = scan.source.watermark_delay_ms;
-            let reader = SourceReader::new(scan, environment)?;
+            let reader = SourceReader::new(scan, plan.fails_rows, environment)?;
             scans.push(ScanInput {
                 step,
                 kind: scan.source.kind,
@@ -108,7 +108,7 @@ impl TopicInput {
     ) -> Result<()> {
         let Some((first, last)) = records.first().zip(records.last()) else { return Ok(()) };
         for scan in &mut self.scans {
-            let mut batch = scan.reader.read(records, now)?;
+            let mut batch = scan.reader.read(records, now, &mut |failure| host.fail(failure))?;
             reserve_values(batch.memory_bytes())
                 .map_err(|error| Error::new(ErrorKind::Streams, error))?;
             if scan.kind == SourceKind::Table {

@@ -9,6 +9,7 @@ use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, BatchStage};
 use ottla_streams_core::{Result, StreamsConfig, Topology};
 
 use super::dataflow::Dataflow;
+use super::failure_log::FailureLog;
 use super::physical::{PhysicalPlan, Stage};
 use super::shuffle::{Demand, Inbox, Outbox};
 use super::stage::{CommitPacer, StageInput, StageOutput, StageProcessor};
@@ -36,12 +37,14 @@ pub(crate) struct ResultSink {
 /// Writes a query's result.
 pub(crate) trait ResultWriter: Send {
     /// Writes a stream's rows, or a table's upserts (weight 1) and deletions (weight -1), to the
-    /// stage's output with this index. The batch's origins refer to `records`.
+    /// stage's output with this index. The batch's origins refer to `records`. A row that cannot be
+    /// written fails if there are `failures`, and is otherwise only reported.
     fn write(
         &mut self,
         batch: &Batch,
         records: &[InputRecord],
         output: usize,
+        failures: Option<&mut FailureLog>,
         context: &mut BatchContext<'_>,
     ) -> Result<()>;
 }
@@ -65,11 +68,14 @@ impl PhysicalPlan {
         &self,
         environment: &QueryEnvironment,
         sink: ResultSink,
+        failure_topic: Option<String>,
     ) -> Result<(Topology, QueryMonitor)> {
         let has_state = self.steps.iter().any(|step| step.state.is_some());
         let task_count = if has_state { self.partitions } else { 0 };
         let mut monitor = QueryMonitor::new(task_count, self.uses_watermark());
         monitor.shuffle_depth = self.shuffle_depth();
+        assert_eq!(failure_topic.is_some(), self.fails_rows, "failed rows are counted in a topic");
+        monitor.failure_topic = failure_topic;
         let plan = Arc::new(self.clone());
         let demand = Arc::new(Demand::default());
         let mut topology = Topology::new();
@@ -138,7 +144,14 @@ fn batch_stage(
         .collect();
     let has_result = plan.steps.last().is_some_and(|step| step.stage == stage);
     let result_output = has_result.then(|| add_output(sink.topic.clone()));
+    let failure_output = monitor.failure_topic.clone().map(add_output);
+    let has_store = stage == Stage::Main && monitor.task_count > 0;
+    let name = match stage {
+        Stage::Source(index) => format!("Read-{index}"),
+        Stage::Main => "Main".to_owned(),
+    };
 
+    let stage_name = name.clone();
     let plan = Arc::clone(plan);
     let demand = Arc::clone(demand);
     let new_writer = Arc::clone(&sink.writer);
@@ -154,6 +167,9 @@ fn batch_stage(
             ),
             result: result_output.map(|output| (new_writer(), output)),
             reporting: reporting.clone(),
+            failures: failure_output.map(|output| {
+                FailureLog::new(stage_name.clone(), output, has_store, reporting.clone())
+            }),
             has_uncommitted: false,
             late_rows: 0,
         };
@@ -163,10 +179,7 @@ fn batch_stage(
         Box::new(StageProcessor::new(new_input(), dataflow, output, status, pacer))
     };
     BatchStage {
-        name: match stage {
-            Stage::Source(index) => format!("Read-{index}"),
-            Stage::Main => "Main".to_owned(),
-        },
+        name,
         inputs: Vec::new(),
         outputs,
         state: None,

@@ -17,6 +17,7 @@ use ottla_streams_core::task::batch::BatchContext;
 use ottla_streams_core::value::Value;
 
 use super::entries::{malformed_state, read_integers};
+use super::failure_log::FailureLog;
 use super::result::RESULT_STORE;
 use super::{ResultSink, ResultWriter};
 use crate::batch::{Batch, ROWS_MAX};
@@ -50,9 +51,10 @@ impl ResultWriter for ExpiringWriter {
         batch: &Batch,
         records: &[InputRecord],
         output: usize,
+        failures: Option<&mut FailureLog>,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
-        self.inner.write(batch, records, output, context)?;
+        self.inner.write(batch, records, output, failures, context)?;
         let mut newest = 0;
         for row in 0..batch.len() {
             let time = batch.times[row].max(0);

@@ -109,6 +109,20 @@ pub(super) fn volatile_function(expression: &Expr) -> Option<&str> {
     })
 }
 
+/// Returns true if the values of a row could make an expression fail.
+pub(super) fn may_fail(expression: &Expr) -> bool {
+    let reads_row = |part: &Expr| matches!(part, Expr::Resolved(_) | Expr::Outer(_));
+    expression.any(&|part| {
+        matches!(part, Expr::Arithmetic(..) | Expr::Call(..) | Expr::Cast(..) | Expr::Negate(_))
+            && part.any(&reads_row)
+    })
+}
+
+/// Returns `CASE WHEN condition THEN value END`.
+pub(super) fn only_if(condition: Expr, value: Expr) -> Expr {
+    Expr::Case(vec![(condition, value)], None)
+}
+
 /// Compares expressions. Unlike `==`, it distinguishes `x / 2` from `x / 2.0`.
 pub(super) fn is_same(left: &Expr, right: &Expr) -> bool {
     let literals = |expression: &Expr| {

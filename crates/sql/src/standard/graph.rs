@@ -289,6 +289,11 @@ impl<'p> Graph<'p> {
         self.form == QueryForm::Relational
     }
 
+    /// Returns true if an expression must not be evaluated for rows that the query's text excludes.
+    pub fn fails_rows(&self) -> bool {
+        self.planner.rules.fails_rows()
+    }
+
     /// Returns true for a materialized view or a subscription.
     pub fn is_view(&self) -> bool {
         self.is_continuous() && self.form != QueryForm::Ksqldb

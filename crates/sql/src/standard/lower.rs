@@ -1,8 +1,9 @@
 //! Translates the graph to the nodes of a plan, and compiles its expressions.
 //!
 //! A computed column stays pending until a reader needs it, so that adjacent projections become
-//! one node. One expression is never substituted into another: an expression that fails gives a
-//! NULL column, but a subexpression that fails would make the whole expression fail.
+//! one node. One expression is never substituted into another: under earlier rules, an expression
+//! that fails gives a NULL column, but a subexpression that fails would make the whole expression
+//! fail. If it makes its row fail, a column is not computed before a filter that does not read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,7 +123,10 @@ impl PlanBuilder<'_> {
             }
             Step::Compute(values) => {
                 let mut rows = inputs.remove(0);
-                if columns_of(values.values()).iter().any(|id| rows.pending.contains_key(id)) {
+                let read = columns_of(values.values());
+                if self.graph.fails_rows() {
+                    rows = self.compute(rows, &read)?;
+                } else if read.iter().any(|id| rows.pending.contains_key(id)) {
                     rows = self.narrow(&rows)?;
                 }
                 rows.pending.extend(values.clone());
@@ -372,12 +376,44 @@ impl PlanBuilder<'_> {
     fn filter(&mut self, mut rows: Rows) -> Result<Rows> {
         let id = rows.relation;
         let filters = &self.graph.relations[id].filters;
-        if columns_of(filters).iter().any(|column| rows.pending.contains_key(column)) {
-            rows = self.project(&rows, self.needed_before_filter(id).into_iter().collect())?;
+        if !self.graph.fails_rows() {
+            if columns_of(filters).iter().any(|column| rows.pending.contains_key(column)) {
+                rows = self.project(&rows, self.needed_before_filter(id).into_iter().collect())?;
+            }
+            return self.filter_by(rows, filters);
         }
-        let Some(condition) = self.condition(filters, &rows.layout)? else { return Ok(rows) };
-        let filtered = self.add(id, Operation::Filter(condition), vec![rows.node], rows.layout);
+        let mut terms = filters.clone();
+        while let Some(first) = terms.first() {
+            let is_ready = |term: &Expr, rows: &Rows| {
+                columns_of([term]).iter().all(|column| !rows.pending.contains_key(column))
+            };
+            if !terms.iter().any(|term| is_ready(term, &rows)) {
+                rows = self.compute(rows, &columns_of([first]))?;
+            }
+            let ready: Vec<_> = terms.extract_if(.., |term| is_ready(term, &rows)).collect();
+            rows = self.filter_by(rows, &ready)?;
+        }
+        Ok(rows)
+    }
+
+    fn filter_by(&mut self, rows: Rows, terms: &[Expr]) -> Result<Rows> {
+        let Some(condition) = self.condition(terms, &rows.layout)? else { return Ok(rows) };
+        let operation = Operation::Filter(condition);
+        let filtered = self.add(rows.relation, operation, vec![rows.node], rows.layout);
         Ok(Rows { pending: rows.pending, ..filtered })
+    }
+
+    /// Computes those of `columns` that are pending. The other pending columns stay so.
+    fn compute(&mut self, rows: Rows, columns: &BTreeSet<ColumnId>) -> Result<Rows> {
+        if !columns.iter().any(|id| rows.pending.contains_key(id)) {
+            return Ok(rows);
+        }
+        let mut layout = self.needed_before_filter(rows.relation);
+        layout.retain(|id| rows.layout.contains(id) || rows.pending.contains_key(id));
+        let mut pending = rows.pending.clone();
+        pending.retain(|id, _| !columns.contains(id) && layout.remove(id));
+        layout.extend(columns_of(pending.values()));
+        Ok(Rows { pending, ..self.project(&rows, layout.into_iter().collect())? })
     }
 
     /// Returns a node with exactly the columns that the relation's readers need, in any order.
@@ -411,7 +447,11 @@ impl PlanBuilder<'_> {
     }
 
     fn condition(&self, terms: &[Expr], layout: &[ColumnId]) -> Result<Option<Scalar>> {
-        Ok(self.compile(conjunction(terms).as_slice(), layout)?.pop())
+        let condition = self.compile(conjunction(terms).as_slice(), layout)?.pop();
+        if !self.graph.fails_rows() {
+            return Ok(condition);
+        }
+        Ok(condition.map(|scalar| Scalar { typed: scalar.typed.into_filter(), ..scalar }))
     }
 
     fn compile(&self, expressions: &[Expr], layout: &[ColumnId]) -> Result<Vec<Scalar>> {

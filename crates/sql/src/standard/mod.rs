@@ -124,6 +124,7 @@ fn plan_bound(
         mode,
         form,
         skipped_times,
+        fails_rows: graph.fails_rows(),
         nodes: lower::lower(&graph, &relations, &keys, &needed, &result)?,
         selected: result.selected,
         order: result.order,

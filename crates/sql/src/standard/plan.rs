@@ -59,6 +59,8 @@ pub struct Plan {
     pub mode: QueryMode,
     pub form: QueryForm,
     pub skipped_times: SkippedTimes,
+    /// See [`Rules::fails_rows`].
+    pub fails_rows: bool,
     /// Inputs precede their readers, and every node leads to the last one, which is the result.
     pub nodes: Vec<Node>,
     /// The number of leading result columns that were selected. Any others are sort keys, window

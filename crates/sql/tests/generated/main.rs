@@ -6,6 +6,7 @@
 
 mod client;
 mod deployment;
+mod failures;
 mod materialized;
 mod pipelines;
 mod recursion;

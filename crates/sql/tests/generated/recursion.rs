@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ottla_sql::Engine;
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{ResultRow, SelectPlan, StandardClientQuery, ViewStores};
-use ottla_sql::executor::MEMORY_LIMIT;
+use ottla_sql::executor::{MEMORY_LIMIT, statement_error};
 use ottla_sql::expression::Supervisor;
 use ottla_sql::rules::Language;
 use ottla_sql::standard::Plan;
@@ -98,8 +98,11 @@ fn recursive_query_that_is_continuous_is_rejected() {
 fn recursive_query_without_an_end_fails_in_constant_memory() {
     let mut engine = engine();
     engine.settings.insert(MEMORY_LIMIT.to_owned(), "100000".to_owned());
-    let error = error_of(start(&engine, &format!("{ENDLESS} SELECT COUNT(*) FROM t;")));
-    assert!(error.contains("after 100000 iterations"), "{error}");
+    let query = start(&engine, &format!("{ENDLESS} SELECT COUNT(*) FROM t;"));
+    let error = query.finish(&mut |_| Ok(())).expect_err("the query fails");
+    let error = statement_error(&error).expect("the statement is the cause");
+    assert_eq!(error.state.code(), "54000");
+    assert!(error.message.contains("after 100000 iterations"), "{error}");
 }
 
 #[test]

@@ -47,6 +47,7 @@ impl Simulation {
         counts.extend(sources.map(|source| (source.format.topic[..].into(), source.partitions)));
         let plan = TaskPlan::new(&query.topology.topics(&query.config)?, counts)?;
         counts.extend(plan.internal_topics.into_iter().map(|topic| (topic.name, topic.partitions)));
+        counts.extend(query.monitor.failure_topic.iter().map(|topic| (topic[..].into(), 1)));
         for (id, partitions) in plan.tasks {
             let topology = query.topology.subtopology(id.subtopology as usize);
             let topology = topology.expect("every task has a subtopology");

@@ -27,6 +27,7 @@ SEPARATOR = "----"
 # The object IDs of bigint, smallint, integer, real, double precision and numeric.
 NUMBER_TYPES = {20, 21, 23, 700, 701, 1700}
 TIMESTAMPTZ = 1184
+SQLSTATE = re.compile(r"[0-9]{2}[0-9A-Z]{3}")
 SETTINGS = "-c fsync=off -c jit=off -c timezone=UTC -c statement_timeout=60s"
 
 Rows = list[list[str]]
@@ -125,12 +126,13 @@ def run_query(connection: Any, record: Record) -> Rows:
 
 
 def run_statement(connection: Any, record: Record) -> None:
-    """Exits unless the statement succeeds or fails as the record says."""
+    """Exits unless the statement succeeds or fails as the record says, with the SQLSTATE if the record has one."""
     try:
         connection.execute(record.sql)
     except psycopg.Error as error:
-        if record.header[1] != "error":
-            sys.exit(f"{record.sql}\n{error}")
+        states = [word for word in record.header[2:3] if SQLSTATE.fullmatch(word)]
+        if record.header[1] != "error" or states not in ([], [error.sqlstate]):
+            sys.exit(f"{record.sql}\n{error.sqlstate}: {error}")
     else:
         if record.header[1] == "error":
             sys.exit(f"{record.sql}\nPostgreSQL accepts this statement.")

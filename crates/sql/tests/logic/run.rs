@@ -1,10 +1,13 @@
 //! Runs the records of a file, and counts their outcomes.
 
 use std::collections::HashMap;
+use std::error::Error;
 use std::fmt;
 use std::ops::AddAssign;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
+
+use ottla_sql::executor::statement_error;
 
 use crate::database::{Answer, Database};
 use crate::result::{FormattedRows, Fractions};
@@ -81,7 +84,7 @@ struct Runner {
 
 impl Runner {
     fn check(&mut self, record: &Record<'_>) -> Result<(), Failure> {
-        let answer = self.database.run(&record.sql).map_err(|error| error.to_string());
+        let answer = self.database.run(&record.sql).map_err(|error| describe(&*error));
         match (&record.expectation, answer) {
             (Expectation::Error(part), Err(message)) if message.contains(part) => Ok(()),
             (Expectation::Error(part), Err(message)) => {
@@ -121,7 +124,16 @@ impl Runner {
     }
 }
 
-/// PostgreSQL fails where Ottla reports a processing error, so an unexpected one is a difference.
+/// Returns an error's message, after its SQLSTATE if it has one.
+fn describe(error: &(dyn Error + 'static)) -> String {
+    let while_running = error.downcast_ref().and_then(statement_error);
+    match while_running.as_ref().or(error.downcast_ref()) {
+        Some(error) => format!("{}: {error}", error.state.code()),
+        None => error.to_string(),
+    }
+}
+
+/// A processing error means that a row was skipped, so an unexpected one is a difference.
 fn check_reported(expected: Option<&str>, messages: &[String]) -> Result<(), String> {
     match expected {
         None if messages.is_empty() => Ok(()),

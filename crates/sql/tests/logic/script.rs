@@ -2,7 +2,7 @@
 //!
 //! The format has these extensions:
 //! - An expected result may have one row per line, with spaces between the values.
-//! - `statement error TEXT` requires that the error message contains `TEXT`.
+//! - `statement error TEXT` requires that the error message contains `TEXT`, or has that SQLSTATE.
 //! - A line `reported TEXT` before a query requires a processing error that contains `TEXT`.
 
 /// The names that `skipif` and `onlyif` use for Ottla. Only the first also applies to PostgreSQL.

@@ -1,5 +1,7 @@
 //! Guarantees of the plan of a stored standard query.
 
+use ottla_sql::rules::Rules;
+
 use super::earlier_release::standard_plan;
 use super::*;
 
@@ -112,7 +114,9 @@ fn query_with_another_state_layout_does_not_run() {
 fn state_layouts_do_not_change() {
     let mut changed = Vec::new();
     for line in include_str!("standard-layouts.txt").lines() {
-        let (expected, statement) = line.split_once(' ').expect("a hash and a statement");
+        let (hashes, statement) = line.split_once(' ').expect("a hash and a statement");
+        // A second hash is that of a view which release 0.4.0 has stored.
+        let (expected, earlier) = hashes.split_once(',').unwrap_or((hashes, hashes));
         let mut engine = sources();
         resize(&mut engine, "clicks", 4);
         resize(&mut engine, "users", 2);
@@ -122,6 +126,13 @@ fn state_layouts_do_not_change() {
         } else {
             standard_plan(&engine, &parsed).expect(statement)
         };
+        if plan.rules == Rules::Postgresql {
+            let mut stored = StatementPlan { rules: Rules::Standard, ..plan.clone() };
+            let layout = stored.query.as_mut().and_then(|query| query.standard.as_mut());
+            layout.expect(statement).state_hash = Some(earlier.to_owned());
+            let executed = engine.clone().execute_plan(&parsed, &stored).expect(statement);
+            assert_eq!(executed.error, None, "{statement}");
+        }
         assert_eq!(engine.execute_plan(&parsed, &plan).expect(statement).error, None);
         let hash = plan.query.and_then(|query| query.standard?.state_hash).expect(statement);
         if hash != expected {

@@ -124,7 +124,7 @@ fn size_limit_applies_to_each_row() {
 const LARGE: &str = "REPLACE(LPAD('', 1024, 'x'), 'x', LPAD('', 1024, 'x'))";
 
 #[test]
-fn expression_that_exceeds_the_memory_limit_is_null_and_reported() {
+fn expression_that_exceeds_the_memory_limit_fails_its_row() {
     for expression in [
         "LPAD('', 100000000, 'x')",
         "REPLACE(LARGE, 'x', LARGE)",
@@ -138,17 +138,12 @@ fn expression_that_exceeds_the_memory_limit_is_null_and_reported() {
         "REDUCE(GENERATE_SERIES(1, 100000), ARRAY[1], (s, n) => ARRAY[s])",
         &format!("ELT(1{})", ", LARGE".repeat(70)),
     ] {
-        let (engine, reported) = reporting_engine();
         let select = format!("SELECT {};", expression.replace("LARGE", LARGE));
-        let mut is_null = false;
-        let mut collect = |rows: Vec<ResultRow>| {
-            is_null = rows[0].columns[0].is_null();
-            Ok(())
-        };
-        start(&engine, &select).expect(expression).finish(&mut collect).expect(expression);
-        let reported = reported.lock().expect("not poisoned");
-        assert!(is_null && reported.len() == 1, "{expression}: {reported:?}");
-        assert!(reported[0].contains("limit of 64 MiB"), "{expression}: {reported:?}");
+        let query = start(&engine(), &select).expect(expression);
+        let error = query.finish(&mut |_| Ok(())).expect_err(expression);
+        let error = ottla_sql::executor::statement_error(&error).expect(expression);
+        assert_eq!(error.state.code(), "54000", "{expression}: {error}");
+        assert!(error.message.contains("limit of 64 MiB"), "{expression}: {error}");
     }
 }
 

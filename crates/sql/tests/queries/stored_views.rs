@@ -2,6 +2,7 @@
 
 use ottla_sql::engine::StatementPlan;
 use ottla_sql::json::Json;
+use ottla_sql::rules::Rules;
 
 use super::*;
 
@@ -33,6 +34,19 @@ fn stored_plan_selects_the_rules() {
         assert_eq!(row(&mut engine(), &parsed, &plan), expected);
     }
     assert!(with_version(3).is_err());
+}
+
+#[test]
+fn failed_operation_stays_null_in_a_stored_view() {
+    const VIEW: &str =
+        "CREATE MATERIALIZED VIEW r AS SELECT COALESCE(1 / (user_id - 3), -1) AS q FROM clicks;";
+    let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
+    let plan = StatementPlan { rules: Rules::Standard, ..engine().plan(&parsed).expect(VIEW) };
+    let mut engine = engine();
+    assert_eq!(row(&mut engine, &parsed, &plan), r#"{"Q":-1}"#);
+    let alter = engine.parse("ALTER MATERIALIZED VIEW r SET (ON_ERROR='skip');").expect("valid");
+    let error = engine.plan(&alter[0]).expect_err("no row of the view fails").error;
+    assert!(error.message.contains("an earlier release"), "{error}");
 }
 
 #[test]

@@ -82,17 +82,6 @@ fn a_view_whose_source_is_recreated_is_incomplete() {
 }
 
 #[test]
-fn a_view_that_cannot_write_a_row_stays_incomplete_after_a_restart() {
-    let mut platform = with_orders(1);
-    platform.run(&format!("CREATE {TOTALS} GROUP BY item; SELECT * FROM totals;"));
-    platform.produce_lines("orders", 0, [format!("{},1", "x".repeat(600_000))].into_iter());
-    until_true("the view is incomplete", || platform.view("TOTALS")["status"] == "INCOMPLETE");
-    until_true("the record is committed", || platform.view("TOTALS")["lag"] == 0);
-    platform.kill_and_restart(0);
-    until_true("it is still incomplete", || platform.view("TOTALS")["status"] == "INCOMPLETE");
-}
-
-#[test]
 fn a_view_whose_topic_is_deleted_is_incomplete() {
     let platform = with_orders(1);
     platform.run(&format!("CREATE {TOTALS} GROUP BY item; SELECT * FROM totals;"));

@@ -9,7 +9,7 @@ use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::{Connector, WarningKind};
-use crate::services::sql::{INCOMPLETE, PAUSED, Query, RUNNING};
+use crate::services::sql::{ERROR, INCOMPLETE, PAUSED, Query, RUNNING};
 use crate::traffic::{DAY_MS, MINUTE_MS};
 
 /// Number of a connector's warnings that a finding lists.
@@ -175,7 +175,7 @@ pub(super) fn waiting_queries(facts: &Facts) -> Vec<Finding> {
     facts.queries.iter().filter(|query| query.state == RUNNING).filter_map(finding).collect()
 }
 
-/// Reports the materialized views that may have missed records, or that a server has paused.
+/// Reports the materialized views that have failed rows, that may have missed records, or that a server has paused.
 pub(super) fn views_needing_attention(facts: &Facts) -> Vec<Finding> {
     let finding = |query: &Query| {
         let view = query.view.as_ref()?;
@@ -186,6 +186,13 @@ pub(super) fn views_needing_attention(facts: &Facts) -> Vec<Finding> {
                 INCOMPLETE,
                 "its rows may differ from the result of its query",
                 "drop the view and create it again",
+            ),
+            // A query that has failed has its own finding.
+            ERROR if query.state != ERROR => (
+                "view-failed-rows",
+                "unreadable",
+                "queries that read it fail",
+                "correct the source rows, or set the view's ON_ERROR to 'skip'",
             ),
             PAUSED => (
                 "view-paused",

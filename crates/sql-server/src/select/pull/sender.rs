@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use ottla_sql::SqlState;
+use ottla_sql::row_error::row_error;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::error::{ApiError, SERVER_ERROR};
 use crate::select::ResultItem;
 use crate::select::table::RowBatch;
 use crate::select::warnings::{Warning, WarningCollector};
@@ -18,8 +19,10 @@ const HELD_ROWS_MAX: usize = 256;
 pub(super) struct ResultSender {
     pub rows: mpsc::Sender<Vec<ResultItem>>,
     pub warnings: WarningCollector,
+    /// Whether a failed row among the warnings ends the query with an error.
+    pub stops_at_failure: bool,
     /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
-    started: Option<oneshot::Sender<Result<(), String>>>,
+    started: Option<oneshot::Sender<Result<(), ApiError>>>,
     /// Number of rows left to send before the `LIMIT` is reached.
     left: usize,
     /// Indexes of the query's keys for which rows were sent.
@@ -33,13 +36,14 @@ pub(super) struct ResultSender {
 impl ResultSender {
     pub fn new(
         rows: mpsc::Sender<Vec<ResultItem>>,
-        started: oneshot::Sender<Result<(), String>>,
+        started: oneshot::Sender<Result<(), ApiError>>,
         limit: usize,
         warnings: WarningCollector,
     ) -> Self {
         Self {
             rows,
             warnings,
+            stops_at_failure: false,
             started: Some(started),
             left: limit,
             found_keys: BTreeSet::new(),
@@ -52,9 +56,13 @@ impl ResultSender {
         self.started.take().map(|started| started.send(Ok(())));
     }
 
-    /// Returns false once the `LIMIT` is reached.
+    /// Returns false once the `LIMIT` is reached, or a row has failed.
     pub fn needs_rows(&self) -> bool {
-        self.left > self.held.as_ref().map_or(0, |held| held.rows.len())
+        self.left > self.held.as_ref().map_or(0, |held| held.rows.len()) && self.failure().is_none()
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.stops_at_failure.then(|| self.warnings.failure())?
     }
 
     pub fn found_keys(&self) -> usize {
@@ -92,14 +100,17 @@ impl ResultSender {
     }
 
     pub async fn end(mut self, outcome: Result<(), String>) {
-        if let Some(warning) = self.warnings.take_update() {
+        let mut outcome = outcome.map_err(|error| ApiError::new(SERVER_ERROR, error));
+        if let Some(cause) = self.failure() {
+            outcome = Err(row_error(&cause).into());
+        } else if let Some(warning) = self.warnings.take_update() {
             // The channel has room if the client is still waiting for the first row.
             let _ = self.rows.send(vec![ResultItem::Warning(warning)]).await;
         }
         match (self.started.take(), outcome) {
             (Some(started), outcome) => drop(started.send(outcome)),
             (None, Err(error)) => {
-                drop(self.rows.send(vec![ResultItem::failure(SqlState::SystemError, error)]).await)
+                drop(self.rows.send(vec![ResultItem::Error(Box::new(error))]).await)
             }
             (None, Ok(())) => {}
         }
@@ -109,7 +120,7 @@ impl ResultSender {
     async fn send(&mut self, found: RowBatch) {
         let RowBatch { mut rows, keys } = found;
         self.found_keys.extend(&keys);
-        if rows.is_empty() {
+        if rows.is_empty() || self.failure().is_some() {
             return;
         }
         rows.truncate(self.left);

@@ -231,6 +231,7 @@ mod tests {
     use crate::engine::{Leftovers, StandardLayout};
     use crate::formats::{Format, FormatKind};
     use crate::parser::syntax::SourceKind;
+    use crate::row_error::OnError;
     use crate::types::{ColumnRole, SqlType};
 
     /// The source in [`plan`], as release 0.4.0 wrote it, without the closing brace.
@@ -286,7 +287,12 @@ mod tests {
             replicas: 1,
         };
         let inferred = vec![Arc::new(source.clone())];
-        let view = Some(MaterializedView { key: ViewKey::Opaque, owns_topic: true, inferred });
+        let view = Some(MaterializedView {
+            key: ViewKey::Opaque,
+            owns_topic: true,
+            on_error: OnError::Fail,
+            inferred,
+        });
         let source = Source { view, ..source };
         let dependencies = vec![Dependency { name: "a".to_owned(), schema: "{}".to_owned() }];
         let id = 7;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::{KeyWindow, MaterializedView, Source, TimestampColumn, TopicFormat, ViewKey};
 use crate::formats::Format;
 use crate::parser::syntax::SourceKind;
+use crate::row_error::OnError;
 use crate::types::{Column, ColumnRole, SqlType};
 
 #[derive(Serialize, Deserialize)]
@@ -47,6 +48,8 @@ enum StoredKind {
 struct StoredView {
     has_opaque_key: bool,
     owns_topic: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    skips_failed_rows: bool,
     inferred: Vec<StoredSource>,
 }
 
@@ -72,6 +75,7 @@ impl From<Source> for StoredSource {
         let view = source.view.map(|view| StoredView {
             has_opaque_key: view.key == ViewKey::Opaque,
             owns_topic: view.owns_topic,
+            skips_failed_rows: view.on_error == OnError::Skip,
             inferred: view.inferred.iter().map(|input| Source::clone(input).into()).collect(),
         });
         Self {
@@ -101,6 +105,7 @@ impl From<StoredSource> for Source {
         let view = stored.view.map(|view| MaterializedView {
             key: if view.has_opaque_key { ViewKey::Opaque } else { ViewKey::Columns },
             owns_topic: view.owns_topic,
+            on_error: if view.skips_failed_rows { OnError::Skip } else { OnError::Fail },
             inferred: view.inferred.into_iter().map(|input| Arc::new(input.into())).collect(),
         });
         let format = stored.timestamp_format;

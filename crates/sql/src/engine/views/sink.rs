@@ -1,14 +1,15 @@
-//! The columns, formats and topic of a materialized view.
+//! The columns, formats, topic and other properties of a materialized view.
 
 use std::sync::Arc;
 
 use crate::catalog::{MaterializedView, Source, ViewKey};
-use crate::engine::Engine;
 use crate::engine::sink::SinkDefaults;
-use crate::error::{Result, refuse};
+use crate::engine::{Engine, StatementOutcome};
+use crate::error::{Error, Result, SqlState, refuse};
 use crate::formats::FormatKind;
 use crate::parser::property;
-use crate::parser::syntax::{CreateAs, CreateView, Query};
+use crate::parser::syntax::{CreateAs, CreateView, Properties, Query};
+use crate::row_error::{ON_ERROR_PROPERTY, OnError};
 use crate::standard::Plan;
 use crate::types::Column;
 
@@ -45,12 +46,17 @@ impl Engine {
             window: None,
             first: plan.sources().next().expect("a view reads a source"),
         };
+        let mut properties = create.properties.clone();
+        let on_error = take_on_error(&mut properties)?;
+        if properties.len() < create.properties.len() && !self.view_rules().fails_rows() {
+            return Err(earlier_rules_error(&create.name));
+        }
         let clause = CreateAs {
             kind: result.kind,
             name: create.name.clone(),
             or_replace: create.or_replace,
             if_not_exists: create.if_not_exists,
-            properties: create.properties.clone(),
+            properties,
             query: Query::default(),
         };
         let mut sink = self.sink(&clause, defaults, id)?;
@@ -75,8 +81,35 @@ impl Engine {
             None => !self.topics.contains_key(&sink.format.topic),
         };
         let key = if plan.has_opaque_key() { ViewKey::Opaque } else { ViewKey::Columns };
-        sink.view = Some(MaterializedView { key, owns_topic, inferred });
+        sink.view = Some(MaterializedView { key, owns_topic, on_error, inferred });
         Ok(sink)
+    }
+
+    /// Executes `ALTER MATERIALIZED VIEW … SET`, which does not affect the view's query.
+    pub(in crate::engine) fn alter_view(
+        &mut self,
+        name: &str,
+        properties: &Properties,
+    ) -> Result<StatementOutcome> {
+        let source = self.catalog.sources.get(name).filter(|source| source.view.is_some());
+        let Some(mut source) = source.map(|source| Source::clone(source)) else {
+            refuse!(UndefinedTable, "The materialized view {name} does not exist.");
+        };
+        let mut others = properties.clone();
+        let on_error = take_on_error(&mut others)?;
+        if let Some((other, _)) = others.first() {
+            refuse!(
+                FeatureNotSupported,
+                "ALTER MATERIALIZED VIEW can set only {ON_ERROR_PROPERTY}, and not {other}."
+            );
+        }
+        let running = source.query.as_ref().and_then(|id| self.running.get(id));
+        if running.is_some_and(|query| query.has_earlier_rules) {
+            return Err(earlier_rules_error(name));
+        }
+        source.view.as_mut().expect("the source is a view").on_error = on_error;
+        self.catalog.sources.insert(name.to_owned(), Arc::new(source));
+        Ok(StatementOutcome::Done)
     }
 
     /// Rejects a topic that the view reads, or that has another writer.
@@ -99,4 +132,21 @@ impl Engine {
             None => Ok(()),
         }
     }
+}
+
+fn earlier_rules_error(name: &str) -> Error {
+    let message = format!(
+        "{ON_ERROR_PROPERTY} does not apply to {name}, in which a failed operation is NULL, because \
+         an earlier release created it."
+    );
+    Error::new(message)
+        .with_state(SqlState::FeatureNotSupported)
+        .with_hint("Rebuild it with CREATE OR REPLACE. In a queries file, give it another name.")
+}
+
+/// Removes the property that only a view has, and returns its value.
+fn take_on_error(properties: &mut Properties) -> Result<OnError> {
+    let value = property(properties, ON_ERROR_PROPERTY).map(ToString::to_string);
+    properties.retain(|(name, _)| name != ON_ERROR_PROPERTY);
+    value.map_or(Ok(OnError::Fail), |value| OnError::parse(&value))
 }

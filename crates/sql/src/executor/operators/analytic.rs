@@ -4,6 +4,7 @@
 mod frame;
 mod sliding;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -78,13 +79,16 @@ impl Operator for AnalyticCalls {
         rows.sort_by_key(|row| (partition_keys.get(*row), order_keys.get(*row), batch.times[*row]));
 
         let mut values = vec![Vec::with_capacity(count); results.len()];
+        let mut failed = BTreeSet::new();
         for rows in
             rows.chunk_by(|left, right| partition_keys.get(*left) == partition_keys.get(*right))
         {
             let partition =
                 Partition::new(&batch, rows, analytic.order.last(), |row| order_keys.get(row));
             for ((call, (_, kind)), values) in analytic.calls.iter().zip(results).zip(&mut values) {
-                let mut output = Results { values, memory_bytes: &mut memory_bytes, context };
+                let failed = &mut failed;
+                let mut output =
+                    Results { values, failed, memory_bytes: &mut memory_bytes, context };
                 self.layout.compute(call, kind, &partition, &mut output)?;
             }
         }
@@ -103,6 +107,10 @@ impl Operator for AnalyticCalls {
                     vector.push_value(value.into());
                 }
                 result.columns.push(Arc::new(vector));
+            }
+            if !failed.is_empty() {
+                let is_kept = |row: &usize| !failed.contains(&(index * rows_max + row));
+                result = result.take(&Vec::from_iter((0..rows.len()).filter(is_kept)));
             }
             context.emit(result)?;
         }
@@ -177,6 +185,8 @@ fn tile(position: usize, rows: usize, tiles: usize) -> usize {
 /// The results of one call, which count toward the query's memory.
 struct Results<'a> {
     values: &'a mut Vec<Datum>,
+    /// The positions of the rows for which any call has failed.
+    failed: &'a mut BTreeSet<usize>,
     memory_bytes: &'a mut usize,
     context: &'a mut dyn Context,
 }
@@ -186,6 +196,13 @@ impl Results<'_> {
         *self.memory_bytes += heap_bytes(&value);
         self.values.push(value);
         self.context.check_limits(*self.memory_bytes)
+    }
+
+    fn fail(&mut self, message: &str) -> Result<()> {
+        if self.failed.insert(self.values.len()) {
+            self.context.report(None, message);
+        }
+        self.push(Datum::Null)
     }
 }
 

@@ -5,6 +5,9 @@
 //! partitions cannot be compared, so between partitions the higher time wins. A deletion is
 //! remembered until every partition has delivered its backlog, which may have an older row.
 //!
+//! If the query's rows can fail, the input has one more column, which says why a record's value is
+//! unreadable. Such a record is its key's failed row until a later record replaces it.
+//!
 //! # Stored encoding
 //!
 //! The state key is 0 and the row's key. The value is the key's highest time and the row's source
@@ -17,8 +20,9 @@ use bytes::BufMut;
 use ottla_streams_core::Result;
 
 use super::changes::Output;
-use crate::batch::{Batch, ROWS_MAX};
+use crate::batch::{Batch, ROWS_MAX, ValueRef};
 use crate::executor::entries::{Entries, overwrite, read_integers};
+use crate::executor::failure::{Failure, RowId};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
@@ -121,9 +125,11 @@ impl Operator for Latest {
             }
             overwrite(self.rows.change(context, &key)?, &value);
             // Both halves of an update stay in one batch, so that a join sees them together.
-            self.output.emit_if_full(context)?;
+            if self.output.rows.is_full() {
+                emit(&mut self.output, context)?;
+            }
         }
-        self.output.emit(context)
+        emit(&mut self.output, context)
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
@@ -148,10 +154,12 @@ impl Operator for Latest {
             let ([time, _], row) = read_integers(&stored)?;
             if !row.is_empty() {
                 self.output.push(row, 1, time)?;
-                self.output.emit_if_full(context)?;
+                if self.output.rows.is_full() {
+                    emit(&mut self.output, context)?;
+                }
             }
         }
-        self.output.emit(context)
+        emit(&mut self.output, context)
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
@@ -167,6 +175,30 @@ impl Operator for Latest {
     fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes() + self.deletions.memory_bytes()
     }
+}
+
+/// Emits the collected rows, except for those of unreadable records.
+fn emit(output: &mut Output, context: &mut dyn Context) -> Result<()> {
+    if !context.fails_rows() || output.rows.is_empty() {
+        return output.emit(context);
+    }
+    let mut batch = output.rows.finish();
+    let causes = batch.columns.pop().expect("the last column has the failures");
+    let cause = |row| match causes.value(row) {
+        ValueRef::String(cause) => Some((row, cause.to_owned())),
+        _ => None,
+    };
+    let failed: Vec<_> = (0..batch.len()).filter_map(cause).collect();
+    if failed.is_empty() {
+        return context.emit(batch);
+    }
+    // A cause is stored with its row, and names its record.
+    for (row, cause) in &failed {
+        let id = RowId::new(&[cause.as_bytes()]);
+        context.fail(Failure::retractable(cause, id, batch.weights[*row]));
+    }
+    let readable: Vec<_> = (0..batch.len()).filter(|row| causes.is_null(*row)).collect();
+    context.emit(batch.take(&readable))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ use self::partition::Partition;
 use super::changes::Output;
 use super::timed::{Budget, TimeQueue, Watermark};
 use crate::batch::Batch;
+use crate::datum::Datum;
 use crate::executor::entries::{Entries, malformed_state};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
@@ -59,6 +60,7 @@ pub(crate) fn over(over: &Over, input: &Node, output: &Node) -> OperatorFactory 
             output: Output::new(&columns),
             budget: Budget::default(),
             payload: Vec::new(),
+            results: Vec::new(),
         })
     })
 }
@@ -76,6 +78,7 @@ struct OverOperator {
     output: Output,
     budget: Budget,
     payload: Vec<u8>,
+    results: Vec<Datum>,
 }
 
 impl Operator for OverOperator {
@@ -190,13 +193,25 @@ impl OverOperator {
         }
         let partition = self.partitions.change(context, event.partition)?;
         partition.next_row += 1;
-        self.output.rows.push_encoded(row)?;
+        self.results.clear();
+        let mut has_failed = false;
         for (index, function) in self.functions.iter_mut().enumerate() {
             let mut frame = self.store.open(event.partition, index, &mut partition.frames[index]);
-            self.output.rows.push(function.result(context, &mut frame, number)?);
+            let result = function.result(context, &mut frame, number)?;
+            if let Err(message) = &result
+                && !has_failed
+            {
+                context.report(None, message);
+                has_failed = context.fails_rows();
+            }
+            self.results.push(result.unwrap_or_default());
         }
-        self.output.rows.end_row(copies, event.timestamp);
-        self.output.emit_if_full(context)?;
+        if !has_failed {
+            self.output.rows.push_encoded(row)?;
+            self.results.drain(..).for_each(|result| self.output.rows.push(result));
+            self.output.rows.end_row(copies, event.timestamp);
+            self.output.emit_if_full(context)?;
+        }
         Ok((event.weight > copies).then_some(Event { weight: event.weight - copies, ..event }))
     }
 

@@ -8,13 +8,14 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use ottla_streams_core::{Error, ErrorKind, Result};
+use ottla_streams_core::Result;
 
 use super::held_rows::HeldRows;
 use crate::batch::Batch;
 use crate::dropped_rows::DroppedRows;
 use crate::executor::byte_map::ByteMap;
 use crate::executor::dataflow::{Dataflow, Host};
+use crate::executor::failure::{Failure, exceeded_limit};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::physical::{Action, PhysicalPlan, Stage, StepId};
 use crate::executor::progress::Progress;
@@ -88,7 +89,7 @@ impl Operator for Recursion {
                 "A recursive query still adds rows after {ITERATIONS_MAX} iterations. Add a \
                  condition that ends it, or use UNION without ALL if its input has cycles."
             );
-            return Err(Error::new(ErrorKind::Streams, message));
+            return Err(exceeded_limit(message));
         }
         self.iterations += 1;
         self.iterate(context)?;
@@ -169,8 +170,12 @@ impl Host for Iteration<'_> {
         self.check_memory()
     }
 
-    fn report(&mut self, _origin: Option<u32>, message: &str) {
-        self.context.report(None, message);
+    fn fail(&mut self, failure: Failure<'_>) {
+        self.context.fail(Failure { origin: None, ..failure });
+    }
+
+    fn log(&mut self, _origin: Option<u32>, message: &str) {
+        self.context.log(None, message);
     }
 
     fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {

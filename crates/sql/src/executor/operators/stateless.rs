@@ -1,5 +1,6 @@
 //! Operators that transform each row on its own.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use crate::batch::{Batch, BatchBuilder, ValueRef, Vector, evaluate};
 use crate::datum::Row;
 use crate::datum::heap_bytes;
+use crate::executor::failure::{Failure, shortened};
 use crate::executor::operator::{Context, Operator, OperatorFactory};
 use crate::expression::memory::MemoryLimit;
 use crate::expression::{TypedExpr, reserve_values};
@@ -67,10 +69,14 @@ struct Filter {
 
 impl Operator for Filter {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
-        let Some(passes) = evaluate_all([&self.condition], &batch, context)? else {
+        let Some(Computed { columns, failed }) = evaluate_all([&self.condition], &batch, context)?
+        else {
             return process_halves(self, &batch, context);
         };
-        let rows: Vec<_> = (0..batch.len()).filter(|row| passes[0].is_true(*row)).collect();
+        let rows: Vec<_> = (0..batch.len()).filter(|row| columns[0].is_true(*row)).collect();
+        if !failed.is_empty() {
+            return emit_with_failures(&batch, &batch, rows, &failed, context);
+        }
         match rows.len() {
             0 => Ok(()),
             count if count == batch.len() => context.emit(batch),
@@ -91,9 +97,20 @@ impl Operator for Project {
         mut batch: Batch,
         context: &mut dyn Context,
     ) -> Result<()> {
-        let Some(columns) = evaluate_all(&self.expressions, &batch, context)? else {
+        let Some(Computed { columns, failed }) = evaluate_all(&self.expressions, &batch, context)?
+        else {
             return process_halves(self, &batch, context);
         };
+        if !failed.is_empty() {
+            let output = Batch { columns, ..batch.select(&[]) };
+            return emit_with_failures(
+                &batch,
+                &output,
+                (0..batch.len()).collect(),
+                &failed,
+                context,
+            );
+        }
         batch.columns = columns;
         context.emit(batch)
     }
@@ -108,7 +125,9 @@ struct TableFunctions {
 impl Operator for TableFunctions {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         let arguments = self.calls.iter().flat_map(|call| &call.arguments);
-        let Some(arguments) = evaluate_all(arguments, &batch, context)? else {
+        let Some(Computed { columns: arguments, mut failed }) =
+            evaluate_all(arguments, &batch, context)?
+        else {
             return process_halves(self, &batch, context);
         };
         let mut builder = BatchBuilder::new(&self.output);
@@ -120,11 +139,21 @@ impl Operator for TableFunctions {
             for call in &self.calls {
                 let values =
                     call.apply(&arguments.by_ref().take(call.arguments.len()).collect::<Row>());
+                let values = values.unwrap_or_else(|message| {
+                    if context.fails_rows() {
+                        failed.entry(row).or_insert(message);
+                    }
+                    Arc::default()
+                });
                 bytes += values.iter().map(heap_bytes).sum::<usize>();
                 if bytes > COMPUTED_BYTES_MAX {
                     context.check_limits(bytes)?;
                 }
                 results.push(values);
+            }
+            if let Some(message) = failed.get(&row) {
+                context.fail(Failure::of_row(message, &batch, row));
+                continue;
             }
             for number in 0..results.iter().map(|values| values.len()).max().unwrap_or(0) {
                 builder.push_columns(&batch, row);
@@ -146,18 +175,49 @@ impl Operator for TableFunctions {
     }
 }
 
-/// Computes a column for each expression, and reports their errors. Returns `None`, without
-/// reporting anything, if the batch must be split to bound its memory.
+/// The values of some expressions for a batch.
+struct Computed {
+    columns: Vec<Arc<Vector>>,
+    /// The first error of each row that fails.
+    failed: BTreeMap<usize, String>,
+}
+
+/// Emits those `rows` of `output` that have not failed. The rows before the first failure come
+/// before it, because they may complete a `LIMIT`.
+fn emit_with_failures(
+    input: &Batch,
+    output: &Batch,
+    mut rows: Vec<usize>,
+    failed: &BTreeMap<usize, String>,
+    context: &mut dyn Context,
+) -> Result<()> {
+    rows.retain(|row| !failed.contains_key(row));
+    let (before, after) =
+        rows.split_at(rows.partition_point(|row| Some(row) < failed.keys().next()));
+    context.emit(output.take(before))?;
+    for (row, message) in failed {
+        context.fail(Failure::of_row(message, input, *row));
+    }
+    context.emit(output.take(after))
+}
+
+/// Computes a column for each expression, and reports the errors that do not make a row fail.
+/// Returns `None`, without reporting anything, if the batch must be split to bound its memory.
 fn evaluate_all<'e>(
     expressions: impl IntoIterator<Item = &'e TypedExpr>,
     batch: &Batch,
     context: &mut dyn Context,
-) -> Result<Option<Vec<Arc<Vector>>>> {
+) -> Result<Option<Computed>> {
     let mut columns = Vec::new();
     let mut errors = Vec::new();
+    let mut failed = BTreeMap::new();
     let mut bytes = 0;
     for expression in expressions {
         let mut on_error = |row: usize, message: &str| {
+            if context.fails_rows() {
+                failed.entry(row).or_insert_with(|| shortened(message));
+                return;
+            }
             // A retracted row's error was reported when the row was added.
             if batch.weights[row] <= 0 {
                 return;
@@ -188,7 +248,7 @@ fn evaluate_all<'e>(
     for (origin, message) in errors {
         context.report(origin, &message);
     }
-    Ok(Some(columns))
+    Ok(Some(Computed { columns, failed }))
 }
 
 fn column_bytes(column: &Vector) -> usize {

@@ -79,8 +79,8 @@ impl Context for MeteredContext {
         self.inner.emit(batch)
     }
 
-    fn report(&mut self, origin: Option<u32>, message: &str) {
-        self.inner.report(origin, message);
+    fn log(&mut self, origin: Option<u32>, message: &str) {
+        self.inner.log(origin, message);
     }
 }
 

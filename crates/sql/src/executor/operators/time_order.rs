@@ -18,6 +18,7 @@ use ottla_streams_core::Result;
 use crate::batch::{Batch, BatchBuilder};
 use crate::dropped_rows::DroppedRows;
 use crate::executor::entries::malformed_state;
+use crate::executor::failure::Failure;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
@@ -183,8 +184,16 @@ impl Context for InnerContext<'_> {
         self.outer.emit(batch)
     }
 
-    fn report(&mut self, origin: Option<u32>, message: &str) {
-        self.outer.report(origin, message);
+    fn fails_rows(&self) -> bool {
+        self.outer.fails_rows()
+    }
+
+    fn fail(&mut self, failure: Failure<'_>) {
+        self.outer.fail(failure);
+    }
+
+    fn log(&mut self, origin: Option<u32>, message: &str) {
+        self.outer.log(origin, message);
     }
 
     fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {

@@ -65,7 +65,7 @@ impl Operator for Unique {
             self.output.emit_if_full(context)?;
         }
         if has_collision {
-            context.report(None, NULL_KEY_COLLISION);
+            context.log(None, NULL_KEY_COLLISION);
         }
         self.output.emit(context)
     }

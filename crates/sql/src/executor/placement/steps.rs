@@ -130,8 +130,10 @@ impl<'a> Placement<'a> {
     }
 
     pub(super) fn add_node(&mut self, node: &Node, action: Action, inputs: &[StepId]) -> Placed {
+        let step = self.add(action, inputs, &node.columns, describe(self.plan, node));
+        self.physical.steps[step].retracts = node.kind == SourceKind::Table;
         Placed {
-            step: self.add(action, inputs, &node.columns, describe(self.plan, node)),
+            step,
             content: match node.kind {
                 SourceKind::Stream => Content::Appends,
                 SourceKind::Table => Content::Changes,
@@ -168,6 +170,7 @@ impl<'a> Placement<'a> {
             needs_progress: false,
             uses_watermark: false,
             follows_first_input: false,
+            retracts: false,
         });
         id
     }

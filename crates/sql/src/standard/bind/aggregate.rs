@@ -7,7 +7,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
 use crate::standard::STANDARD_AGGREGATES;
-use crate::standard::expressions::{columns_of, is_same};
+use crate::standard::expressions::{columns_of, is_same, may_fail, only_if, volatile_function};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;
 use crate::standard::plan::{Aggregate, AggregateCall, SortKey, Windowing};
@@ -181,7 +181,16 @@ impl Binder<'_> {
         }
         let mut arguments = Vec::new();
         for (value, kind) in values.iter().zip(&function.conversions) {
-            arguments.push(self.column_for(self.convert(value.clone(), kind.as_ref())?, computed)?);
+            let mut value = self.convert(value.clone(), kind.as_ref())?;
+            if let Some(condition) = &call.filter
+                && self.graph.fails_rows()
+                && may_fail(&value)
+                && volatile_function(condition).is_none()
+            {
+                self.check_condition(condition, "FILTER", call.location)?;
+                value = only_if(condition.clone(), value);
+            }
+            arguments.push(self.column_for(value, computed)?);
         }
         let mut order = Vec::new();
         if !call.order_by.is_empty() && !STANDARD_AGGREGATES.contains(&name) {

@@ -8,7 +8,8 @@
 //! Queries" (2015).
 //!
 //! If the subquery equates each outer column with an inner expression, the inner expressions replace
-//! the domain. That adds rows for values outside the domain, which no outer row matches.
+//! the domain. That adds rows for values outside the domain, which no outer row matches. The
+//! domain stays if such a row could make the query fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,10 @@ use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Comparison, Expr, JoinType, Location};
 use crate::stack::ensure_stack;
-use crate::standard::expressions::{reads_outer, replace_outer, volatile_function};
-use crate::standard::graph::{ColumnId, JoinStep, RelationId, Role, Step};
+use crate::standard::expressions::{
+    may_fail, only_if, reads_outer, replace_outer, volatile_function,
+};
+use crate::standard::graph::{ColumnId, JoinStep, Relation, RelationId, Role, Step};
 use crate::standard::plan::JoinOutput;
 
 /// A subquery that can be joined with its outer rows.
@@ -38,6 +41,10 @@ struct Rewriting<'r> {
     columns: &'r BTreeSet<ColumnId>,
     /// The relations that read the outer row, themselves or through an input.
     correlated: BTreeSet<RelationId>,
+    /// Whether a row for a value outside the domain could make the query fail.
+    may_fail: bool,
+    /// A condition for the outer rows that use the subquery's value.
+    guard: Option<Expr>,
     /// The domain, once it is needed.
     domain: Option<RelationId>,
     /// The results so far. A `WITH` query can have several readers.
@@ -77,12 +84,14 @@ impl Binder<'_> {
         Some(terms.map(|term| replace_outer(&term, &same)).collect())
     }
 
-    /// Rewrites a subquery that reads some `columns` of `outer_rows`.
+    /// Rewrites a subquery that reads some `columns` of `outer_rows`. Its result is undefined for an
+    /// outer row that does not satisfy the `guard`.
     pub(super) fn decorrelate(
         &mut self,
         outer_rows: RelationId,
         subquery: RelationId,
         columns: &BTreeSet<ColumnId>,
+        guard: Option<Expr>,
         location: Location,
     ) -> Result<Decorrelated> {
         if columns.is_empty() {
@@ -92,7 +101,9 @@ impl Binder<'_> {
         let mut rewriting = Rewriting {
             outer_rows,
             columns,
+            may_fail: self.graph.fails_rows() && self.may_fail_outside_domain(&correlated),
             correlated,
+            guard,
             domain: None,
             rewritten: BTreeMap::new(),
             location,
@@ -121,6 +132,23 @@ impl Binder<'_> {
             }
         }
         correlated
+    }
+
+    /// Returns true if an expression can fail before an aggregate without `GROUP BY`, which reduces
+    /// the rows to those of the domain.
+    fn may_fail_outside_domain(&self, correlated: &BTreeSet<RelationId>) -> bool {
+        let mut reduced = BTreeSet::new();
+        correlated.iter().any(|id| {
+            let Relation { step, inputs, filters, .. } = &self.graph.relations[*id];
+            let is_reduced = match step {
+                Step::Aggregate { aggregate, .. } if aggregate.groups.is_empty() => true,
+                _ => !inputs.is_empty() && inputs.iter().all(|input| reduced.contains(input)),
+            };
+            if is_reduced {
+                reduced.insert(*id);
+            }
+            !is_reduced && step.expressions().into_iter().chain(filters).any(may_fail)
+        })
     }
 
     fn step_reads(&self, id: RelationId, outer: &BTreeSet<ColumnId>) -> bool {
@@ -173,9 +201,18 @@ impl Binder<'_> {
         let equated = |column: &ColumnId| {
             terms.iter().find_map(|term| self.equated_value(term, *column, rewriting.columns))
         };
-        let Some(values) = rewriting.columns.iter().map(equated).collect::<Option<Vec<_>>>() else {
+        let values = rewriting.columns.iter().map(equated).collect::<Option<Vec<_>>>();
+        let Some(values) = values.filter(|_| !rewriting.may_fail) else {
             let (domain, extra) = self.domain(rewriting)?;
-            let conditions = terms.iter().map(|term| replace_outer(term, &extra)).collect();
+            let mut conditions: Vec<_> =
+                terms.iter().map(|term| replace_outer(term, &extra)).collect();
+            if rewriting.may_fail && !terms.is_empty() {
+                // A term that reads the domain cannot move below the join.
+                let value = Expr::Resolved(*extra.values().next().expect("the domain has columns"));
+                let always = Expr::compare(Comparison::NotDistinct, value.clone(), value);
+                let own = self.graph.relations[id].filters.extract_if(.., |term| may_fail(term));
+                conditions.extend(own.map(|term| only_if(always.clone(), term)));
+            }
             return Ok((self.join_pair([id, domain], conditions, location)?, extra));
         };
         let extra = self.new_extra_columns(rewriting);
@@ -220,6 +257,7 @@ impl Binder<'_> {
             Some(domain) => domain,
             None => {
                 let rows = self.plain_reference(rewriting.outer_rows, location)?;
+                self.graph.relations[rows].filters.extend(rewriting.guard.take());
                 let domain = self.distinct(
                     rows,
                     &Vec::from_iter(rewriting.columns.iter().copied()),

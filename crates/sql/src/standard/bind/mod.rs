@@ -5,6 +5,7 @@ mod analytic;
 mod decorrelate;
 mod from;
 mod grouping;
+mod guards;
 mod inherited_order;
 mod items;
 mod join;

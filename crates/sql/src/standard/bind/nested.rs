@@ -4,9 +4,10 @@
 //! first needed. A condition that only tests for a match becomes a semi join or an anti join. For
 //! any other use, the subquery's rows are summarized for each outer row, and the summary is joined.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::decorrelate::Decorrelated;
+use super::guards::guards;
 use super::scope::Scope;
 use super::subquery::as_test;
 use super::{Binder, Computed, Level};
@@ -16,7 +17,7 @@ use crate::functions::SINGLE_VALUE;
 use crate::parser::syntax::{
     AggregateExpr, Comparison, Expr, JoinType, Location, Subquery, SubqueryKind,
 };
-use crate::standard::expressions::{columns_of, has_subquery};
+use crate::standard::expressions::{columns_of, has_subquery, is_same, may_fail};
 use crate::standard::graph::{ColumnId, JoinStep, RelationId, Role};
 use crate::standard::plan::JoinOutput;
 use crate::standard::{error_at, unsupported};
@@ -32,6 +33,8 @@ pub(super) struct BoundSubquery {
     outer: BTreeSet<ColumnId>,
     /// The subquery's value, once it has been attached. An alias can use it again.
     value: Option<Expr>,
+    /// The condition for the outer rows that have that value, unless all do.
+    guard: Option<Expr>,
 }
 
 impl Binder<'_> {
@@ -59,6 +62,7 @@ impl Binder<'_> {
             column: columns[0],
             outer,
             value: None,
+            guard: None,
         });
         Ok(Expr::Subquery(Box::new(Subquery {
             value,
@@ -129,7 +133,7 @@ impl Binder<'_> {
             );
         }
         let Decorrelated { outer, rows, pairs } =
-            self.decorrelate(input, bound.relation, &bound.outer, location)?;
+            self.decorrelate(input, bound.relation, &bound.outer, None, location)?;
         let step = JoinStep::test(output, Vec::from_iter(equality)).with_identical(pairs);
         self.add_join(step, [outer, rows], location)
     }
@@ -141,17 +145,31 @@ impl Binder<'_> {
         expressions: impl IntoIterator<Item = &'e mut Expr>,
     ) -> Result<RelationId> {
         for expression in expressions.into_iter().filter(|expression| has_subquery(expression)) {
+            let mut guards =
+                if self.graph.fails_rows() { guards(expression) } else { BTreeMap::new() };
             *expression = expression.replace::<Error>(&mut |part| {
                 let Expr::Subquery(subquery) = part else { return Ok(None) };
-                self.subquery_value(&mut input, subquery).map(Some)
+                let guard = guards.remove(&index_of(subquery));
+                self.subquery_value(&mut input, subquery, guard).map(Some)
             })?;
         }
         Ok(input)
     }
 
-    fn subquery_value(&mut self, input: &mut RelationId, subquery: &Subquery) -> Result<Expr> {
+    fn subquery_value(
+        &mut self,
+        input: &mut RelationId,
+        subquery: &Subquery,
+        guard: Option<Expr>,
+    ) -> Result<Expr> {
         let location = subquery.location;
         if let Some(value) = self.subqueries[index_of(subquery)].value.clone() {
+            if let Some(earlier) = &self.subqueries[index_of(subquery)].guard
+                && !guard.is_some_and(|guard| is_same(&guard, earlier))
+            {
+                let construct = "Using the alias of a subquery in a branch of another expression";
+                return unsupported(location, construct, "Repeat the subquery.");
+            }
             if !self.can_evaluate(&value, *input) {
                 let construct = "Using one subquery both before and after grouping";
                 return unsupported(
@@ -165,7 +183,13 @@ impl Binder<'_> {
         let mut value = subquery.value.clone();
         *input = self.attach_subqueries(*input, &mut value)?;
         let bound = self.checked_subquery(*input, subquery)?;
-        let mut joined = self.decorrelate(*input, bound.relation, &bound.outer, location)?;
+        let guard = guard.filter(|guard| {
+            !bound.outer.is_empty()
+                && self.can_evaluate(guard, *input)
+                && self.may_fail(bound.relation)
+        });
+        self.subqueries[index_of(subquery)].guard.clone_from(&guard);
+        let mut joined = self.decorrelate(*input, bound.relation, &bound.outer, guard, location)?;
         let column = Expr::Resolved(bound.column);
         let result = match (subquery.kind, value) {
             (SubqueryKind::Any(operator), Some(value)) => {
@@ -183,6 +207,13 @@ impl Binder<'_> {
         *input = joined.outer;
         self.subqueries[index_of(subquery)].value = Some(result.clone());
         Ok(result)
+    }
+
+    fn may_fail(&self, subquery: RelationId) -> bool {
+        self.graph.reachable_from(subquery).into_iter().any(|id| {
+            let relation = &self.graph.relations[id];
+            relation.step.expressions().into_iter().chain(&relation.filters).any(may_fail)
+        })
     }
 
     /// Returns a subquery, unless it reads a column that grouping has removed.
@@ -316,7 +347,7 @@ impl Binder<'_> {
     }
 }
 
-fn index_of(subquery: &Subquery) -> usize {
+pub(super) fn index_of(subquery: &Subquery) -> usize {
     subquery.bound.as_ref().expect("resolving an expression binds its subqueries").0
 }
 

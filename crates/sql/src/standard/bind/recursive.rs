@@ -214,4 +214,5 @@ fn split(named: &NamedQuery) -> Result<Terms<'_>> {
 
 fn invalid_recursion(name: &str, location: Location, problem: &str) -> Error {
     error_at(location, format!("The recursive query {name} {problem}."))
+        .with_state(SqlState::InvalidRecursion)
 }

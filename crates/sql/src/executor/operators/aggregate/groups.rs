@@ -56,6 +56,8 @@ struct Group {
     window: Option<Window>,
     /// Whether the group existed at the last flush.
     has_result: bool,
+    /// Whether a call failed at the last flush. Valid while the group is changed.
+    has_failed: bool,
     /// Whether the state has an entry for the group.
     is_stored: bool,
     /// Whether the slot is in [`Groups::changed`].

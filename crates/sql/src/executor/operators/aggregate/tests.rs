@@ -72,6 +72,20 @@ fn sum_is_null_and_reported_while_it_overflows() {
 }
 
 #[test]
+fn group_fails_while_its_sum_overflows() {
+    let mut query = Query::new(SourceKind::Table, &[]);
+    query.call("SUM", &[NUMBER]);
+    let mut harness = query.start(QueryMode::Persistent);
+    harness.context.failed_rows = Some(0);
+    for (weight, failed_rows) in [(1, 0), (1, 1), (1, 1), (-2, 0)] {
+        harness.process(batch([change(0, i32::MAX, weight, 0)]));
+        assert_eq!(harness.rows(), vec![[Integer(i32::MAX)]; 1 - failed_rows]);
+        assert_eq!(harness.context.failed_rows, Some(failed_rows as i64));
+        harness.restart();
+    }
+}
+
+#[test]
 fn decimals_keep_their_scale_in_groups_and_distinct_values() {
     let mut query = Query::new(SourceKind::Stream, &[DECIMAL]);
     query.call("COLLECT_LIST", &[DECIMAL]).is_distinct = true;

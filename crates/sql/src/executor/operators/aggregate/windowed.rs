@@ -193,7 +193,7 @@ impl WindowedAggregate {
         if rows > 0 {
             context.report_late(rows, row.time, self.position.watermark);
         } else {
-            context.report(None, "Skipping late DISTINCT values for a result that is final");
+            context.log(None, "Skipping late DISTINCT values for a result that is final");
         }
         Ok(())
     }

@@ -50,13 +50,12 @@ pub(super) fn aggregate(
             state.add(covered.end..frame.end, 1, output.context);
             state.add(covered.start..frame.start, -1, output.context);
             covered = frame;
-            let value = state
-                .accumulator
-                .result(0)
-                .inspect_err(|message| output.context.report(None, message));
-            result = Some(value.unwrap_or_default());
+            result = Some(state.accumulator.result(0));
         }
-        output.push(result.clone().unwrap_or_default())?;
+        match result.clone().expect("the first frame has been computed") {
+            Ok(value) => output.push(value)?,
+            Err(message) => output.fail(&message)?,
+        }
     }
     Ok(())
 }

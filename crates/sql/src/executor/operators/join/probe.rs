@@ -7,6 +7,7 @@ use super::condition::Condition;
 use super::{LEFT, NULL_GROUP, Side, cost};
 use crate::datum::Row;
 use crate::executor::entries::read_integers;
+use crate::executor::failure::{Failure, RowId};
 use crate::executor::operator::{Context, State};
 use crate::executor::operators::changes::{Change, Output};
 use crate::executor::sorted_maps::{Cursor, SortedMaps};
@@ -139,7 +140,7 @@ impl Probe<'_> {
             }
             self.spent += cost(row.change.row.len() + candidate.len());
             joined += 1;
-            if !self.is_match(row, &values) {
+            if !self.is_match(row, candidate, &values, copies) {
                 continue;
             }
             let Change { weight, time, .. } = row.change;
@@ -186,12 +187,23 @@ impl Probe<'_> {
         (matches > 0) == (self.output_kind == JoinOutput::Matched)
     }
 
-    fn is_match(&mut self, row: &ChangedRow<'_>, candidate: &Row) -> bool {
-        let pair = self.left_first(row.values.as_slice(), candidate);
+    /// Tests a change against a candidate, which counts `copies` times.
+    fn is_match(
+        &mut self,
+        row: &ChangedRow<'_>,
+        candidate: &[u8],
+        values: &Row,
+        copies: i64,
+    ) -> bool {
+        let pair = self.left_first(row.values.as_slice(), values);
+        let encoded = self.left_first(row.change.row, candidate);
         self.condition.holds(pair, |message| {
-            // A pair's error is not logged again when the pair is retracted.
-            if row.change.weight > 0 {
-                self.context.report(None, message);
+            if self.context.fails_rows() {
+                let weight = row.effect.saturating_mul(copies);
+                self.context.fail(Failure::retractable(message, RowId::new(&encoded), weight));
+            } else if row.change.weight > 0 {
+                // A pair's error is not logged again when the pair is retracted.
+                self.context.log(None, message);
             }
         })
     }

@@ -10,6 +10,7 @@ use crate::executor::operators::aggregate::accumulator::Accumulator;
 use crate::executor::operators::aggregate::kernels::Update;
 use crate::executor::operators::aggregate::layout::{Call, CallInput, Function};
 use crate::executor::operators::timed::Budget;
+use crate::functions::CallResult;
 use crate::standard::plan::{Frame, Node, OverCall};
 use crate::stored::{self, read_value, value_len};
 use crate::types::SqlType;
@@ -168,18 +169,17 @@ impl OverFunction {
         Ok(())
     }
 
-    /// Returns the result for the current row, which has this number. A call that fails is NULL.
+    /// Returns the result for the current row, which has this number.
     pub fn result(
         &mut self,
         context: &mut dyn Context,
         frame: &mut OpenFrame<'_>,
         number: i64,
-    ) -> Result<Datum> {
-        Ok(match &mut self.method {
+    ) -> Result<CallResult> {
+        Ok(Ok(match &mut self.method {
             Method::Accumulate(_, accumulator) => {
                 load(&mut **accumulator, frame.accumulator())?;
-                let result = accumulator.result(SLOT);
-                result.inspect_err(|error| context.report(None, error)).unwrap_or_default()
+                return Ok(accumulator.result(SLOT));
             }
             Method::SlidingExtreme { .. } => {
                 frame.front(context)?.map_or(Datum::Null, |item| item.value.clone())
@@ -188,7 +188,7 @@ impl OverFunction {
                 Some(item) if Some(item.position) == self.start(number) => item.value.clone(),
                 _ => self.default.clone(),
             },
-        })
+        }))
     }
 
     /// Returns the first position of a bounded frame that ends at `position`.

@@ -5,6 +5,7 @@ use ottla_streams_core::Result;
 use super::{Groups, WindowId};
 use crate::batch::BatchBuilder;
 use crate::datum::Datum;
+use crate::executor::failure::{Failure, RowId};
 use crate::executor::operator::Context;
 use crate::executor::operators::aggregate::kernels::Update;
 use crate::executor::operators::aggregate::layout::CallInput;
@@ -34,10 +35,12 @@ impl Groups {
         }
         let mut results = std::mem::take(&mut self.previous_results);
         let start = results.len();
+        let mut has_failed = false;
         if group.has_result && !self.layout.is_final {
             // Any error was reported when the row was emitted.
-            self.write_results(slot, &mut results, |_| {});
+            self.write_results(slot, &mut results, |_| has_failed = true);
         }
+        self.groups[slot].has_failed = has_failed;
         self.changed.push((slot, start..results.len()));
         self.previous_results = results;
     }
@@ -56,17 +59,21 @@ impl Groups {
         let mut results = Vec::new();
         for (slot, range) in std::mem::take(&mut self.changed) {
             let group = &mut self.groups[slot];
-            let previous = group.has_result.then(|| &previous_results[range]);
+            let has_failed = group.has_failed && context.fails_rows();
+            let previous = (group.has_result && !has_failed).then(|| &previous_results[range]);
             let has_result = group.rows > 0 || self.layout.is_global();
             group.has_result = has_result;
             group.is_changed = false;
             if !self.layout.is_final {
                 results.clear();
+                if has_failed {
+                    self.fail(context, slot, "", -1);
+                }
+                let mut current = None;
                 if has_result {
                     self.refresh_extremes(context, slot)?;
-                    self.write_results(slot, &mut results, |error| context.report(None, error));
+                    current = self.compute(context, slot, &mut results).then_some(&results[..]);
                 }
-                let current = has_result.then_some(&results[..]);
                 if current != previous {
                     if let Some(previous) = previous {
                         self.push_row(context, &mut output, slot, previous, -1)?;
@@ -92,9 +99,28 @@ impl Groups {
         output: &mut BatchBuilder,
         slot: usize,
     ) -> Result<()> {
-        output.push_encoded(self.grouping(slot))?;
-        self.visit_results(slot, |value| output.push(value), |error| context.report(None, error));
-        self.end_row(context, output, slot, 1)
+        let mut results = Vec::new();
+        if !self.compute(context, slot, &mut results) {
+            return Ok(());
+        }
+        self.push_row(context, output, slot, &results, 1)
+    }
+
+    /// Writes a group's current results, and reports their errors. Returns false if its row fails.
+    fn compute(&self, context: &mut dyn Context, slot: usize, results: &mut Vec<u8>) -> bool {
+        let mut has_row = true;
+        self.write_results(slot, results, |error| {
+            if !context.fails_rows() {
+                context.log(None, error);
+            } else if std::mem::take(&mut has_row) {
+                self.fail(context, slot, error, 1);
+            }
+        });
+        has_row
+    }
+
+    fn fail(&self, context: &mut dyn Context, slot: usize, message: &str, weight: i64) {
+        context.fail(Failure::retractable(message, RowId::new(&[self.keys.key(slot)]), weight));
     }
 
     fn refresh_extremes(&mut self, context: &mut dyn Context, slot: usize) -> Result<()> {
@@ -108,17 +134,9 @@ impl Groups {
         Ok(())
     }
 
-    fn write_results(&self, slot: usize, out: &mut Vec<u8>, on_error: impl FnMut(&str)) {
-        self.visit_results(slot, |value| stored::write(&value, out), on_error);
-    }
-
-    /// Computes the columns after the grouping columns. A call that fails is NULL.
-    fn visit_results(
-        &self,
-        slot: usize,
-        mut on_value: impl FnMut(Datum),
-        mut on_error: impl FnMut(&str),
-    ) {
+    /// Writes the columns after the grouping columns. A call that fails is NULL.
+    fn write_results(&self, slot: usize, out: &mut Vec<u8>, mut on_error: impl FnMut(&str)) {
+        let mut on_value = |value: Datum| stored::write(&value, out);
         for accumulator in &self.accumulators {
             let result = accumulator.result(slot).inspect_err(|error| on_error(error));
             on_value(result.unwrap_or_default());
