@@ -306,7 +306,8 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     until_true("the query has ended", || {
         run("SELECT id FROM orders EMIT CHANGES LIMIT 1;").text().contains("1 row")
     });
-    run("SELECT COUNT(*) AS n, MAX(total) AS top FROM orders;").assert_contains("N TOP 1 1.10");
+    run("SET ottla.on_error = 'skip'; SELECT COUNT(*) AS n, MAX(total) AS top FROM orders;")
+        .assert_contains("N TOP 1 1.10");
     until_true("the table has its row", || {
         run("SELECT * FROM sums;").text().contains("9007199254740993 1.10")
     });
