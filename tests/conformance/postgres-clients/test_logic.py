@@ -30,7 +30,7 @@ def check(connection: psycopg.Connection, record: logic.Record, notices: list[st
         case ["statement", "error", *words]:
             with pytest.raises(psycopg.Error) as raised:
                 run_statement(connection, record.sql)
-            assert " ".join(words) in str(raised.value)
+            assert " ".join(words) in f"{raised.value.sqlstate}: {raised.value}"
         case _:
             notices.clear()
             assert [" ".join(row) for row in logic.run_query(connection, record)] == record.expected
