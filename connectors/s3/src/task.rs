@@ -276,6 +276,10 @@ impl SinkTask for S3Task {
         })
     }
 
+    fn buffers_records(&self) -> bool {
+        true
+    }
+
     fn committable<'a>(
         &'a mut self,
         reached: &'a SinkOffsets,

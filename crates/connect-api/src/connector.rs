@@ -317,6 +317,13 @@ pub trait SinkTask: Send {
         false
     }
 
+    /// Returns whether the task may need further records before it reports earlier ones as
+    /// [committable](Self::committable). The worker then does not order the partitions of a topic at a
+    /// change of its key, because that waits for a commit.
+    fn buffers_records(&self) -> bool {
+        false
+    }
+
     /// Returns the index and error of each record in the last [`put`](Self::put) that was rejected
     /// as invalid. If errors are tolerated, these records go to the dead-letter queue; otherwise
     /// the task fails.

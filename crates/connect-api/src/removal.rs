@@ -18,11 +18,14 @@ pub const REKEYED: &str = "rekeyed";
 pub const REDEFINED: &str = "redefined";
 /// The header's value if the table has another key, and the row is gone.
 pub const REMOVED: &str = "removed";
+/// The header's value for a key with the current columns, and with the values that a remaining row had
+/// in these columns before they became its key.
+pub const OUTDATED: &str = "outdated";
 
-/// Returns true for the delete of a key that only its column names tell from a remaining row's key.
-/// The delete can follow that row's records, which may be in another partition.
+/// Returns true for the delete of a key that may equal a remaining row's key if its columns are renamed
+/// or left out. The delete can follow that row's records, which may be in another partition.
 pub fn has_former_names(record: &ConnectRecord) -> bool {
-    matches!(former_key_reason(record), Some(RENAMED | REKEYED))
+    matches!(former_key_reason(record), Some(RENAMED | REKEYED | OUTDATED))
 }
 
 /// Returns true for the delete of a former key that a sink must skip if it identifies rows by their

@@ -5,6 +5,7 @@ mod copies;
 mod documented;
 mod exactly_once;
 mod health;
+mod key_changes;
 mod life;
 mod queries;
 mod recovery;

@@ -10,8 +10,8 @@ use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
 use super::session::{MySql, cell};
 use super::{debezium_types, literals, types};
 use crate::sink::{
-    Action, ColumnChange, ColumnTimes, ExistingColumn, InsertMode, KeyMode, Run, SinkColumn,
-    SinkConfig, SinkDialect, WriteError, statements,
+    Action, ColumnChange, ColumnTimes, ExistingColumn, Filling, Index, InsertMode, KeyMode, Run,
+    SinkColumn, SinkConfig, SinkDialect, WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -40,6 +40,7 @@ const DEFAULT: usize = 5;
 const EXTRA: usize = 6;
 
 /// Column indexes in the result of `SHOW INDEX`.
+const INDEX_NON_UNIQUE: usize = 1;
 const INDEX_NAME: usize = 2;
 const INDEX_COLUMN: usize = 4;
 
@@ -47,6 +48,8 @@ impl SinkDialect for MySql {
     const HAS_TRANSACTIONAL_DDL: bool = false;
     const CHECK_CONSTRAINTS: Option<&'static str> = None;
     const IGNORES_COLUMN_CASE: bool = true;
+    const UPSERTS_BY_ANY_INDEX: bool = true;
+    const UNLOCK_KEY: Option<&'static str> = Some("DO RELEASE_LOCK('ottla.key.change')");
 
     fn table(full: &str, _folds_case: bool) -> TableName {
         match TableName::parse(full, Self::QUOTE) {
@@ -140,10 +143,44 @@ impl SinkDialect for MySql {
                 is_identity: false,
                 precision: types::precision_of(&kind),
                 kind,
+                filling: filling(row),
             };
             (cell(row, NAME).to_owned(), column)
         };
         Ok(rows.iter().map(column).collect())
+    }
+
+    async fn indexes(&mut self, table: &str) -> Result<Vec<Index>, MySqlError> {
+        let rows = match self.connection.query(&format!("SHOW INDEX FROM {table}")).await {
+            Err(error) if error.code() == NO_SUCH_TABLE => Vec::new(),
+            rows => rows?,
+        };
+        Ok(Index::join(rows.iter().map(|row| Index {
+            name: cell(row, INDEX_NAME).to_owned(),
+            columns: vec![cell(row, INDEX_COLUMN).to_owned()],
+            is_unique: cell(row, INDEX_NON_UNIQUE) == "0",
+            is_primary: cell(row, INDEX_NAME) == "PRIMARY",
+        })))
+    }
+
+    fn is_indexable(kind: &str) -> bool {
+        !["text", "blob"].iter().any(|end| types::base(kind).ends_with(end))
+    }
+
+    fn lock_key_sql(_table: &str) -> String {
+        "DO GET_LOCK('ottla.key.change', 86400)".to_owned()
+    }
+
+    fn drop_key_clause(key: &Index) -> String {
+        if key.is_primary {
+            "DROP PRIMARY KEY".to_owned()
+        } else {
+            format!("DROP INDEX {}", key.name)
+        }
+    }
+
+    fn drop_index_sql(quotes: Quotes, table: &TableName, index: &str) -> String {
+        format!("DROP INDEX {index} ON {}", quotes.table(table))
     }
 
     async fn alter_column_sql(
@@ -181,14 +218,10 @@ impl SinkDialect for MySql {
         if config.insert_mode != InsertMode::Upsert {
             return Ok(None);
         }
-        let sql = format!("SHOW INDEX FROM {table} WHERE Non_unique = 0");
-        let rows = match self.connection.query(&sql).await {
-            Err(error) if error.code() == NO_SUCH_TABLE => return Ok(None),
-            rows => rows?,
-        };
-        let mut indexes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for row in &rows {
-            indexes.entry(cell(row, INDEX_NAME)).or_default().push(cell(row, INDEX_COLUMN));
+        let indexes = self.indexes(table).await?;
+        // A table with a primary key is checked before its first upsert.
+        if config.upserts_by_fields() && indexes.iter().any(|index| index.is_primary) {
+            return Ok(None);
         }
         Ok(index_warning(&indexes, columns))
     }
@@ -217,11 +250,16 @@ impl MySql {
         let rejected = |error: MySqlError| {
             if error.code() == FAILURE_CODE && matches!(run.action, Action::Upsert | Action::Change)
             {
+                let hint = format!(
+                    "give the key's columns a binary collation, drop the other unique index, or run: \
+                     ALTER TABLE {} DROP PRIMARY KEY, ADD PRIMARY KEY ({});",
+                    quotes.table(&run.table),
+                    statements::list(quotes, run.keys_and_others().0)
+                );
                 return WriteError::collision(
                     &run.table,
                     "both keys are equal in the column's collation, or both rows in a unique index",
-                    "give the table the record key's columns as its primary key, with a binary \
-                     collation, or drop the other unique index",
+                    &hint,
                 );
             }
             let action = format!("cannot write to {}", quotes.table(&run.table));
@@ -267,6 +305,19 @@ impl MySql {
             statements::condition(quotes, run, values) + &exact_key(quotes, run, values);
         let sql = format!("SELECT 1 FROM {table}{condition} LIMIT 1 FOR UPDATE");
         Ok(!self.connection.query(&sql).await?.is_empty())
+    }
+}
+
+/// Classifies the default in a row of `SHOW FULL COLUMNS`.
+fn filling(row: &Row) -> Filling {
+    let extra = cell(row, EXTRA);
+    let is_function = cell(row, DEFAULT).ends_with(')') || extra.contains("DEFAULT_GENERATED");
+    if is_function || extra.contains("auto_increment") {
+        Filling::Generated
+    } else if matches!(row.get(DEFAULT), Some(Some(_))) || extra.contains(" GENERATED") {
+        Filling::Fixed
+    } else {
+        Filling::Null
     }
 }
 
@@ -338,11 +389,11 @@ fn insert(
 }
 
 /// Checks that a unique index finds the row of a key.
-fn index_warning(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
-    let is_key = |name: &&str| {
+fn index_warning(indexes: &[Index], columns: &[SinkColumn]) -> Option<String> {
+    let is_key = |name: &String| {
         columns.iter().any(|column| column.is_key && column.name.eq_ignore_ascii_case(name))
     };
-    let has_key = unique.values().any(|names| names.iter().all(is_key));
+    let has_key = indexes.iter().any(|index| index.is_unique && index.columns.iter().all(is_key));
     (!has_key)
         .then(|| "there is no unique index on the key columns: each upsert adds a row".to_owned())
 }
@@ -377,7 +428,12 @@ mod tests {
     #[test]
     fn keys_without_a_unique_index_are_reported() {
         let columns = statements::example(Action::Upsert, &[]).columns;
-        let warning = |names| index_warning(&BTreeMap::from([("index", names)]), &columns);
+        let warning = |names: Vec<&str>| {
+            let names = names.into_iter().map(str::to_owned).collect();
+            let index =
+                Index { name: String::new(), columns: names, is_unique: true, is_primary: false };
+            index_warning(&[index], &columns)
+        };
         assert_eq!(warning(vec!["ID"]), None);
         assert!(warning(vec!["id", "a"]).is_some());
     }

@@ -13,8 +13,8 @@ use super::session::RowSecurity;
 use super::{Postgres, debezium_types, values};
 use crate::precision::{Precision, type_argument};
 use crate::sink::{
-    Action, ColumnChange, ColumnTimes, ExistingColumn, InsertMode, Run, SinkColumn, SinkConfig,
-    SinkDialect, WriteError, statements,
+    Action, ColumnChange, ColumnTimes, ExistingColumn, Filling, Index, InsertMode, Run, SinkColumn,
+    SinkConfig, SinkDialect, WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -31,6 +31,8 @@ impl SinkDialect for Postgres {
     const HAS_TRANSACTIONAL_DDL: bool = true;
     const CHECK_CONSTRAINTS: Option<&'static str> = Some("SET CONSTRAINTS ALL IMMEDIATE");
     const IGNORES_COLUMN_CASE: bool = false;
+    const UPSERTS_BY_ANY_INDEX: bool = false;
+    const UNLOCK_KEY: Option<&'static str> = None;
 
     fn table(full: &str, folds_case: bool) -> TableName {
         let TableName { schema, name } = TableName::parse(full, Self::QUOTE).0;
@@ -98,7 +100,9 @@ impl SinkDialect for Postgres {
              typname = 'citext' OR format_type(typbasetype, -1) LIKE '%citext' OR attcollation > 100 \
                AND (SELECT to_jsonb(c) ->> 'collisdeterministic' = 'false' FROM pg_collation c WHERE c.oid = attcollation), \
              row_security_active(attrelid), \
-             EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)) \
+             EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)), \
+             atthasdef, attidentity <> '' OR EXISTS (SELECT FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum \
+               AND pg_get_expr(adbin, adrelid) ~ '^[a-z0-9_.]+[(]') \
              FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
              WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(table)
@@ -117,10 +121,54 @@ impl SinkDialect for Postgres {
                     is_loose: cells.next()? == "t",
                     has_row_security: cells.next()? == "t",
                     is_primary: cells.next()? == "t",
+                    filling: match (cells.next()? == "t", cells.next()? == "t") {
+                        (_, true) => Filling::Generated,
+                        (true, false) => Filling::Fixed,
+                        (false, false) => Filling::Null,
+                    },
                 },
             ))
         };
         Ok(self.connection.query(&sql).await?.into_iter().filter_map(column).collect())
+    }
+
+    async fn indexes(&mut self, table: &str) -> Result<Vec<Index>, PgError> {
+        // An index has operator classes only for its key, not for its INCLUDE columns.
+        let sql = format!(
+            "SELECT relname, attname, indisunique, indisprimary \
+             FROM pg_index JOIN pg_class c ON c.oid = indexrelid \
+             CROSS JOIN generate_subscripts(indclass::oid[], 1) AS place \
+             LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[place] \
+             WHERE indrelid = to_regclass({}) AND indpred IS NULL ORDER BY place",
+            literal(table)
+        );
+        let part = |row: Row| {
+            let mut cells = row.into_iter().map(Option::unwrap_or_default);
+            Some(Index {
+                name: cells.next()?,
+                columns: vec![cells.next()?],
+                is_unique: cells.next()? == "t",
+                is_primary: cells.next()? == "t",
+            })
+        };
+        Ok(Index::join(self.connection.query(&sql).await?.into_iter().filter_map(part)))
+    }
+
+    fn is_indexable(_kind: &str) -> bool {
+        true
+    }
+
+    fn lock_key_sql(table: &str) -> String {
+        format!("LOCK TABLE {table}")
+    }
+
+    fn drop_key_clause(key: &Index) -> String {
+        format!("DROP CONSTRAINT {}", Quotes(Some(Self::QUOTE)).name(&key.name))
+    }
+
+    fn drop_index_sql(quotes: Quotes, table: &TableName, index: &str) -> String {
+        let index = TableName { schema: table.schema.clone(), name: index.to_owned() };
+        format!("DROP INDEX {}", quotes.table(&index))
     }
 
     async fn alter_column_sql(

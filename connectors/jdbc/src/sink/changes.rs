@@ -5,8 +5,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_connect_api::data::Schema;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::is_superseded_key;
+use ottla_connect_api::removal::{
+    OUTDATED, REKEYED, RENAMED, former_key_reason, is_superseded_key,
+};
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::routing::{Sharing, TopicRouting};
 
@@ -37,6 +40,39 @@ pub struct Change<'a> {
     /// The key and the row.
     pub record: Cow<'a, ConnectRecord>,
     pub position: &'a RecordPosition,
+    /// Whether another of the connector's topics can reach the table.
+    pub is_table_shared: bool,
+}
+
+impl Change<'_> {
+    /// Returns true for the delete of a former key whose row remains. It applies only to a row that
+    /// has not received its [new key](super::keys::PendingKey), which another row then has.
+    pub fn is_for_keyless_row(&self) -> bool {
+        matches!(former_key_reason(&self.record), Some(RENAMED | REKEYED))
+    }
+}
+
+/// Returns the indexes of the changes that may give their table another key. The earlier changes must
+/// be written before the table is altered.
+pub fn key_changes(changes: &[Change<'_>]) -> Vec<usize> {
+    fn names(schema: &Schema) -> impl Iterator<Item = &String> {
+        schema.fields.iter().map(|field| &field.name)
+    }
+    // `None` stands for a table that has had only deletes of former keys.
+    let mut keys: BTreeMap<_, Option<&Arc<Schema>>> = BTreeMap::new();
+    let mut indexes = Vec::new();
+    for (index, Change { table, record, position, .. }) in changes.iter().enumerate() {
+        let Some(key) = &record.key.schema else { continue };
+        let origin = (table, &position.topic);
+        if former_key_reason(record).is_some() {
+            keys.entry(origin).or_insert(None);
+        } else if let Some(earlier) = keys.insert(origin, Some(key))
+            && earlier.is_none_or(|earlier| !names(earlier).eq(names(key)))
+        {
+            indexes.push(index);
+        }
+    }
+    indexes
 }
 
 /// The records that the worker delivers at once, each with its position.
@@ -57,6 +93,8 @@ pub struct Routes {
     by_topic: BTreeMap<String, TableName>,
     /// The topic or event source that each table is named after.
     owners: BTreeMap<TableName, String>,
+    /// Whether several topics can reach a table.
+    shared: BTreeMap<TableName, bool>,
 }
 
 impl Routes {
@@ -79,6 +117,11 @@ impl Routes {
         self.by_topic.values()
     }
 
+    /// Notes that the connector has further topics.
+    pub fn topics_added(&mut self) {
+        self.shared.clear();
+    }
+
     /// Converts a record to a change, or to `None` if there is nothing to write.
     pub fn change<'a, D: SinkDialect>(
         &mut self,
@@ -90,7 +133,10 @@ impl Routes {
     ) -> Result<Option<Change<'a>>, WriteError> {
         let original = &batch.records[index];
         // A table has one row for all encodings of a key, and a delete could cascade.
-        if is_superseded_key(original) {
+        let follows_new_key = config.deletes
+            && config.uses_whole_key()
+            && matches!(former_key_reason(original), Some(RENAMED | REKEYED | OUTDATED));
+        if is_superseded_key(original) && !follows_new_key {
             return Ok(None);
         }
         let position = &batch.positions[index];
@@ -123,7 +169,13 @@ impl Routes {
             self.table::<D>(config, &record.topic)
         };
         let table = table.map_err(WriteError::from_task_error)?;
-        Ok(Some(Change { index, operation, table, record, position }))
+        let is_table_shared = self.shared.get(&table).copied().unwrap_or_else(|| {
+            let is_shared = config.upserts_by_fields()
+                && is_shared::<D>(config, routing, &record, &position.topic);
+            self.shared.insert(table.clone(), is_shared);
+            is_shared
+        });
+        Ok(Some(Change { index, operation, table, record, position, is_table_shared }))
     }
 
     fn table<D: SinkDialect>(
@@ -156,13 +208,13 @@ impl Routes {
     }
 }
 
-/// Rejects a truncate in `topic` that could delete another topic's rows.
-fn check_table_is_own<D: SinkDialect>(
+/// Returns true if a topic other than `topic` can reach a record's table.
+fn is_shared<D: SinkDialect>(
     config: &SinkConfig,
     routing: &TopicRouting,
     record: &ConnectRecord,
     topic: &str,
-) -> Result<(), ConnectError> {
+) -> bool {
     let own = config.table(&record.topic);
     let is_same_table = |routed: &str| {
         // Only topics with one name may share a table that is named after its source.
@@ -171,9 +223,20 @@ fn check_table_is_own<D: SinkDialect>(
         }
         D::table(&config.table(routed), config.folds_case) == D::table(&own, config.folds_case)
     };
-    if routing.sharing(topic, record.timestamp, is_same_table) == Sharing::Never {
+    routing.sharing(topic, record.timestamp, is_same_table) != Sharing::Never
+}
+
+/// Rejects a truncate in `topic` that could delete another topic's rows.
+fn check_table_is_own<D: SinkDialect>(
+    config: &SinkConfig,
+    routing: &TopicRouting,
+    record: &ConnectRecord,
+    topic: &str,
+) -> Result<(), ConnectError> {
+    if !is_shared::<D>(config, routing, record, topic) {
         return Ok(());
     }
+    let own = config.table(&record.topic);
     Err(ConnectError::data(format!(
         "a truncate event in {topic} would also delete another topic's rows from {own}; hint: \
          remove skipped.operations from the source, so that it deletes each row instead"

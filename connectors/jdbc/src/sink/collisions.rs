@@ -41,6 +41,7 @@ pub struct Collision {
     key: Vec<Value>,
     record: ConnectRecord,
     position: RecordPosition,
+    is_table_shared: bool,
     since: Instant,
 }
 
@@ -88,7 +89,9 @@ impl<'a> Unwritten<'a> {
 
 /// Returns true if a change with the key `changed` replaces the row of a table with this key.
 fn replaces(change: &Change<'_>, changed: &[Value], table: &TableName, key: &[Value]) -> bool {
-    change.table == *table && (change.operation == Operation::Truncate || changed == key)
+    change.table == *table
+        && !change.is_for_keyless_row()
+        && (change.operation == Operation::Truncate || changed == key)
 }
 
 /// The records that wait, in the order of their arrival.
@@ -127,6 +130,7 @@ impl Collisions {
                     key,
                     record: record.as_ref().clone(),
                     position: change.position.clone(),
+                    is_table_shared: change.is_table_shared,
                     since: Instant::now(),
                 }),
                 Some(_) => {}
@@ -138,10 +142,15 @@ impl Collisions {
     /// Returns the changes to try again.
     pub fn changes(&self) -> Vec<Change<'_>> {
         let mut changes = Vec::new();
-        for (index, Collision { table, record, position, .. }) in self.0.iter().enumerate() {
-            let record = Cow::Borrowed(record);
-            let table = table.clone();
-            changes.push(Change { index, operation: Operation::Write, table, record, position });
+        for (index, waiting) in self.0.iter().enumerate() {
+            changes.push(Change {
+                index,
+                operation: Operation::Write,
+                table: waiting.table.clone(),
+                record: Cow::Borrowed(&waiting.record),
+                position: &waiting.position,
+                is_table_shared: waiting.is_table_shared,
+            });
         }
         changes
     }
@@ -203,7 +212,14 @@ mod tests {
         let row = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let record = Cow::Owned(ConnectRecord::new("t", SchemaAndValue::new(schema, row)));
         let table = TableName { schema: None, name: "t".to_owned() };
-        Change { index: 0, operation: Operation::Write, table, record, position }
+        Change {
+            index: 0,
+            operation: Operation::Write,
+            table,
+            record,
+            position,
+            is_table_shared: false,
+        }
     }
 
     #[test]

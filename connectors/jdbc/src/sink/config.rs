@@ -348,6 +348,25 @@ impl SinkConfig {
         self.auto_create && self.auto_evolve
     }
 
+    /// Returns true if an upsert must find its row by fields of the record.
+    pub fn upserts_by_fields(&self) -> bool {
+        self.insert_mode == InsertMode::Upsert
+            && matches!(self.key_mode, KeyMode::RecordKey | KeyMode::RecordValue)
+    }
+
+    /// Returns true if a table's key is whatever key its records have.
+    pub fn uses_whole_key(&self) -> bool {
+        self.insert_mode == InsertMode::Upsert
+            && self.key_mode == KeyMode::RecordKey
+            && self.key_fields.is_empty()
+            && !self.debezium.is_some_and(|reader| reader.key_from_headers)
+    }
+
+    /// Returns true if the sink changes a table's key when its records get another key.
+    pub fn migrates_keys(&self) -> bool {
+        self.widens_columns() && self.uses_whole_key()
+    }
+
     /// Returns how identifiers are quoted in dialect `D`.
     pub fn quotes<D: Dialect>(&self) -> Quotes {
         Quotes(self.quotes.then_some(D::QUOTE))

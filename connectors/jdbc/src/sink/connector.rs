@@ -11,7 +11,7 @@ use ottla_connectors_common::descriptor;
 use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use tokio::time::{Instant, sleep_until};
 
-use super::changes::{Batch, Routes};
+use super::changes::{Batch, Routes, key_changes, partition_of};
 use super::collisions::Collisions;
 use super::config::{self, SinkConfig};
 use super::debezium;
@@ -218,6 +218,16 @@ struct JdbcTask<D: SinkDialect> {
     /// Number of failures since the last successful batch.
     failures: u64,
     not_before: Option<Instant>,
+    /// Present if the task has written a batch only up to a key change.
+    halt: Option<Halt>,
+}
+
+/// A failure that the task reports once the worker has the offsets of the records before it. These
+/// records could not be replayed after the user has changed the table's key.
+struct Halt {
+    error: ConnectError,
+    /// The offset of each partition's first unwritten record.
+    offsets: SinkOffsets,
 }
 
 impl<D: SinkDialect> JdbcTask<D> {
@@ -236,6 +246,7 @@ impl<D: SinkDialect> JdbcTask<D> {
             rejected: Vec::new(),
             failures: 0,
             not_before: None,
+            halt: None,
         })
     }
 
@@ -244,6 +255,7 @@ impl<D: SinkDialect> JdbcTask<D> {
         &mut self,
         batch: Batch<'_>,
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
+        self.check_halt()?;
         self.retry_collisions().await?;
         let config = self.writer.config();
         let mut changes = Vec::with_capacity(batch.records.len());
@@ -258,12 +270,30 @@ impl<D: SinkDialect> JdbcTask<D> {
             }
         }
         self.collisions.complete(config, &mut changes);
-        let mut left_out = self.writer.write(&changes, false).await?;
-        self.collisions.update(self.writer.config(), &changes, &mut left_out);
+        let ends = if config.upserts_by_fields() { key_changes(&changes) } else { Vec::new() };
+        let mut start = 0;
+        for end in ends.into_iter().chain([changes.len()]) {
+            let part = &changes[start..end];
+            let mut left_out = match self.writer.write(part, false).await {
+                Err(error) if start > 0 && !error.is_retriable() => {
+                    let first = part[0].index;
+                    rejected.retain(|(index, _)| *index < first);
+                    let mut offsets = SinkOffsets::new();
+                    for unwritten in &batch.positions[first..] {
+                        offsets.entry(partition_of(unwritten)).or_insert(unwritten.offset);
+                    }
+                    self.halt = Some(Halt { error, offsets });
+                    break;
+                }
+                written => written?,
+            };
+            self.collisions.update(self.writer.config(), part, &mut left_out);
+            rejected.extend(left_out.into_iter().map(|(index, failure)| (index, failure.error)));
+            start = end;
+        }
         if !changes.is_empty() {
             self.written_at = Instant::now();
         }
-        rejected.extend(left_out.into_iter().map(|(index, failure)| (index, failure.error)));
         // Only the records of the current batch can go to the dead-letter queue.
         if self.writer.config().tolerates_errors {
             let retried = self.retry_collisions().await;
@@ -276,6 +306,10 @@ impl<D: SinkDialect> JdbcTask<D> {
         }
         rejected.sort_by_key(|(index, _)| *index);
         Ok(rejected)
+    }
+
+    fn check_halt(&self) -> Result<(), ConnectError> {
+        self.halt.as_ref().map_or(Ok(()), |halt| Err(halt.error.clone()))
     }
 
     async fn retry_collisions(&mut self) -> Result<(), ConnectError> {
@@ -349,6 +383,7 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
 
     fn topics_matched(&mut self, topics: &[String]) {
         self.routing.add_topics(topics);
+        self.routes.topics_added();
     }
 
     fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
@@ -357,7 +392,8 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
 
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
-            self.writer.update_warnings().await;
+            self.check_halt()?;
+            self.writer.check_tables().await;
             self.retry_collisions().await?;
             self.check_collisions()
         })
@@ -367,7 +403,9 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
         &'a mut self,
         reached: &'a SinkOffsets,
     ) -> BoxFuture<'a, Result<SinkOffsets, ConnectError>> {
-        Box::pin(async move { Ok(self.collisions.hold_back(reached.clone())) })
+        let mut offsets = reached.clone();
+        offsets.extend(self.halt.iter().flat_map(|halt| halt.offsets.clone()));
+        Box::pin(async move { Ok(self.collisions.hold_back(offsets)) })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {

@@ -8,6 +8,7 @@ use ottla_connect_api::data::{Schema, Value};
 
 use super::config::SinkConfig;
 use super::fields::SinkColumn;
+use super::keys::PendingKey;
 use crate::precision::Precision;
 use crate::{DatabaseError, Dialect, Quotes, TableName};
 
@@ -21,6 +22,11 @@ pub trait SinkDialect: Dialect {
 
     /// Whether two column names that differ only in case are the same name.
     const IGNORES_COLUMN_CASE: bool;
+
+    /// Whether an upsert finds its row by any unique index, instead of the index that it names.
+    const UPSERTS_BY_ANY_INDEX: bool;
+    /// Statement that ends [`lock_key_sql`](Self::lock_key_sql), unless the transaction's end does.
+    const UNLOCK_KEY: Option<&'static str>;
 
     /// Resolves a dotted name to the name that the database stores. `folds_case` treats it as
     /// unquoted.
@@ -68,6 +74,24 @@ pub trait SinkDialect: Dialect {
         &mut self,
         table: &str,
     ) -> impl Future<Output = Result<BTreeMap<String, ExistingColumn>, Self::Error>> + Send;
+
+    /// Returns the indexes that cover all rows of a table.
+    fn indexes(
+        &mut self,
+        table: &str,
+    ) -> impl Future<Output = Result<Vec<Index>, Self::Error>> + Send;
+
+    /// Returns true if a column of this type can be part of a key.
+    fn is_indexable(kind: &str) -> bool;
+
+    /// Returns a statement that waits until no other task is changing a table's key.
+    fn lock_key_sql(table: &str) -> String;
+
+    /// Returns the clause of `ALTER TABLE` that drops a primary key or a unique constraint.
+    fn drop_key_clause(key: &Index) -> String;
+
+    /// Returns a statement that drops an index whose name needs no quotes.
+    fn drop_index_sql(quotes: Quotes, table: &TableName, index: &str) -> String;
 
     /// Returns a statement that changes one property of a column.
     fn alter_column_sql(
@@ -140,6 +164,9 @@ pub struct Run {
     pub columns: Arc<Vec<SinkColumn>>,
     /// Each row has one parameter per column.
     pub rows: Vec<Vec<Option<String>>>,
+    /// The table's key, if an upsert must first assign it. An update or a delete then applies only to
+    /// the rows that lack this key.
+    pub pending_key: Option<Arc<PendingKey>>,
 }
 
 impl Run {
@@ -168,6 +195,60 @@ pub struct ExistingColumn {
     pub is_identity: bool,
     /// The precision to which the column rounds values.
     pub precision: Option<Precision>,
+    pub filling: Filling,
+}
+
+#[cfg(test)]
+impl ExistingColumn {
+    /// Returns a column of the type `text`.
+    pub fn example(is_primary: bool) -> ExistingColumn {
+        ExistingColumn {
+            kind: "text".to_owned(),
+            is_primary,
+            is_required: false,
+            rejects_null: false,
+            is_loose: false,
+            has_row_security: false,
+            is_identity: false,
+            precision: None,
+            filling: Filling::Null,
+        }
+    }
+}
+
+/// The value that a column gets if an insert omits it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filling {
+    Null,
+    /// A constant, or a function of the row.
+    Fixed,
+    /// A new value for each row, as from a sequence.
+    Generated,
+}
+
+/// An index that exists in the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Index {
+    pub name: String,
+    /// An expression has an empty name.
+    pub columns: Vec<String>,
+    pub is_unique: bool,
+    pub is_primary: bool,
+}
+
+impl Index {
+    /// Joins indexes of one column each into one index per name. They must be in the order of the
+    /// columns.
+    pub fn join(parts: impl Iterator<Item = Index>) -> Vec<Index> {
+        let mut indexes: Vec<Index> = Vec::new();
+        for part in parts {
+            match indexes.iter_mut().find(|index| index.name == part.name) {
+                Some(index) => index.columns.extend(part.columns),
+                None => indexes.push(part),
+            }
+        }
+        indexes
+    }
 }
 
 /// The reason why a batch could not be written.

@@ -130,6 +130,11 @@ impl SinkColumn {
         SinkColumn { is_key: false, ..self.clone() }
     }
 
+    /// Returns a copy of a column that an update selects its row by.
+    pub fn as_key(&self) -> SinkColumn {
+        SinkColumn { is_key: true, ..self.clone() }
+    }
+
     /// Converts the JSON text of an undeclared property to the value that the column should store.
     pub fn unquoted<'a>(&self, value: Cow<'a, Value>) -> Cow<'a, Value> {
         if !self.is_undeclared || self.kind.starts_with("json") {

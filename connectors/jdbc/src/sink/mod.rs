@@ -8,6 +8,7 @@ mod connector;
 pub mod debezium;
 mod dialect;
 mod fields;
+mod keys;
 mod offset_keys;
 mod rounded_keys;
 pub mod statements;
@@ -20,6 +21,6 @@ mod zones;
 pub use config::{InsertMode, KeyMode, SinkConfig};
 pub use connector::{AivenJdbcSink, DebeziumJdbcSink, JdbcSink};
 pub use dialect::{
-    Action, ColumnChange, ColumnTimes, ExistingColumn, Run, SinkDialect, WriteError,
+    Action, ColumnChange, ColumnTimes, ExistingColumn, Filling, Index, Run, SinkDialect, WriteError,
 };
 pub use fields::SinkColumn;

@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use super::config::InsertMode;
 use super::dialect::{Action, Run, SinkDialect};
 use super::fields::{SinkColumn, keys_and_others};
+use super::keys::keyless_condition;
 use super::zones::DatabaseZone;
 use crate::Quotes;
 
@@ -63,9 +64,23 @@ pub fn delete(quotes: Quotes, run: &Run, values: &[&str]) -> String {
 
 /// Builds the `WHERE` clause that selects a row by key.
 pub fn condition(quotes: Quotes, run: &Run, values: &[&str]) -> String {
-    match run.keys_and_others().0 {
-        [] => String::new(),
-        keys => format!(" WHERE {}", pairs(quotes, keys, values, " AND ")),
+    let (keys, others) = run.keys_and_others();
+    if keys.is_empty() {
+        return String::new();
+    }
+    let sql = format!(" WHERE {}", pairs(quotes, keys, values, " AND "));
+    match (&run.pending_key, run.action) {
+        // No other row may have the key. MySQL reads an updated table only through a derived table.
+        (Some(key), Action::Update) => format!(
+            "{sql} AND {} AND NOT EXISTS (SELECT 1 FROM (SELECT 1 FROM {} WHERE {} LIMIT 1) AS d)",
+            keyless_condition(quotes, &key.columns),
+            quotes.table(&run.table),
+            pairs(quotes, others, &values[keys.len()..], " AND ")
+        ),
+        (Some(key), Action::Delete) => {
+            format!("{sql} AND {}", keyless_condition(quotes, &key.columns))
+        }
+        _ => sql,
     }
 }
 
@@ -131,6 +146,7 @@ pub fn example(action: Action, rows: &[[&str; 3]]) -> Run {
         table: crate::TableName::parse("s.t", '"').0,
         columns: Vec::from(["id", "a", "b"].map(column)).into(),
         rows: rows.iter().map(row).collect(),
+        pending_key: None,
     }
 }
 

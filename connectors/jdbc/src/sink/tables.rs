@@ -1,5 +1,7 @@
 //! The sink's destination tables. Their columns are cached, and created if the settings allow it.
 
+mod key_changes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,13 +9,15 @@ use std::time::{Duration, Instant};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{REDEFINED, former_key_reason};
+use ottla_connect_api::removal::former_key_reason;
 
+use self::key_changes::TableKeys;
 use super::changes::{Change, Operation};
 use super::config::SinkConfig;
 use super::debezium::schemas;
 use super::dialect::{ColumnChange, ExistingColumn, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
+use super::keys::PendingKey;
 use super::statements;
 use crate::precision::Precision;
 use crate::{DatabaseError, TableName};
@@ -24,7 +28,7 @@ const SCALE_MAX: i32 = 30;
 const KEY_LIFETIME: Duration = Duration::from_secs(1);
 
 /// A table's columns by name.
-type Columns = BTreeMap<String, ExistingColumn>;
+pub type Columns = BTreeMap<String, ExistingColumn>;
 
 /// The columns for the topic and the key and value schemas most recently written to a table.
 struct CachedColumns {
@@ -44,6 +48,7 @@ pub struct TableCache {
     fixed_scales: BTreeMap<TableName, BTreeSet<String>>,
     /// When each table was last looked up for the delete of a former key.
     key_checks: BTreeMap<TableName, Instant>,
+    keys: TableKeys,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
@@ -53,6 +58,7 @@ impl TableCache {
     pub fn forget(&mut self) {
         self.existing.clear();
         self.known.clear();
+        self.keys.forget();
     }
 
     /// Returns the cached columns if the previous record for this table had the same schemas, and
@@ -74,7 +80,7 @@ impl TableCache {
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
-    /// a delete from a table that does not exist, or of a former key that is not the table's key.
+    /// a delete from a table that does not exist, or of a former key that no row can have.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -100,6 +106,10 @@ impl TableCache {
         {
             self.key_checks.insert(table.clone(), Instant::now());
             self.existing.remove(table);
+            self.keys.look_up_pending(&mut editor, table).await?;
+        }
+        if change.is_for_keyless_row() && self.keys.pending(table).is_none() {
+            return Ok(None);
         }
         let mut existing = match self.existing.remove(table) {
             Some(existing) => existing,
@@ -112,19 +122,27 @@ impl TableCache {
         if !config.auto_evolve && !existing.is_empty() {
             omit_undeclared(table, &existing, &mut columns);
         }
-        // The row may already have arrived under its new key, from another partition.
-        let may_remain =
-            former_key_reason(record) == Some(REDEFINED) && has_other_key(&existing, &columns);
-        if may_remain || is_former_key && lacks_key(&existing, &columns) {
+        if is_former_key && lacks_key(&existing, &columns) {
             self.existing.insert(table.clone(), existing);
             return Ok(None);
         }
         if change.operation == Operation::Delete && lacks_key(&existing, &columns) {
             // The column may have been renamed since the table was cached.
             existing = editor.look_up().await?;
-            if lacks_key(&existing, &columns) {
-                follow_renamed_key(table, &existing, &mut columns)?;
+            if lacks_key(&existing, &columns)
+                && let Err(error) = follow_renamed_key(table, &existing, &mut columns)
+            {
+                if !config.uses_whole_key() {
+                    return Err(error.into());
+                }
+                self.keys.check(&mut editor, &mut existing, &columns, change).await?;
             }
+        }
+        if change.operation == Operation::Write
+            && config.upserts_by_fields()
+            && !existing.is_empty()
+        {
+            self.keys.check(&mut editor, &mut existing, &columns, change).await?;
         }
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
@@ -163,7 +181,32 @@ impl TableCache {
         self.row_columns.get(table)
     }
 
-    /// Returns true if a column of one of these tables no longer has its cached type.
+    /// Returns a table's key, if some of its rows have no values for it.
+    pub fn pending_key(&self, table: &TableName) -> Option<&Arc<PendingKey>> {
+        self.keys.pending(table)
+    }
+
+    /// Completes the pending keys if that is due. No transaction may be open.
+    pub async fn complete_keys<D: SinkDialect>(
+        &mut self,
+        connection: &mut D,
+        config: &SinkConfig,
+    ) -> Result<(), WriteError> {
+        for table in self.keys.due() {
+            let begun = connection.begin().await;
+            begun.map_err(|error| {
+                WriteError::from_database_error(error, "cannot begin a transaction")
+            })?;
+            let name = config.quotes::<D>().table(&table);
+            let mut editor = TableEditor { connection, config, name, is_frozen: false };
+            self.keys.complete(&mut editor, &table).await?;
+            editor.run("COMMIT").await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if a column of one of these tables no longer has its cached type, or has joined or
+    /// left the primary key.
     pub async fn is_stale<D: SinkDialect>(
         &self,
         connection: &mut D,
@@ -179,6 +222,7 @@ impl TableCache {
                 cached.get(name).is_some_and(|old| {
                     (&old.kind, old.precision, old.is_loose, old.has_row_security)
                         != (&new.kind, new.precision, new.is_loose, new.has_row_security)
+                        || old.is_primary != new.is_primary
                 })
             });
             if has_changed {
@@ -257,15 +301,6 @@ pub fn find<'a>(
 fn lacks_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
     let is_missing = |column: &SinkColumn| column.is_key && find(existing, &column.name).is_none();
     !existing.is_empty() && columns.iter().any(is_missing)
-}
-
-/// Returns true if the table has a primary key that differs from the record's key.
-fn has_other_key(existing: &Columns, columns: &[SinkColumn]) -> bool {
-    let width = existing.values().filter(|column| column.is_primary).count();
-    let mut keys = columns.iter().filter(|column| column.is_key);
-    let is_primary =
-        |key: &SinkColumn| find(existing, &key.name).is_some_and(|(_, column)| column.is_primary);
-    width > 0 && (keys.clone().count() != width || !keys.all(is_primary))
 }
 
 /// Maps the one key field that has no column to the one primary key column that has no field.
@@ -449,8 +484,8 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         let name = &self.name;
         if let Some(column) = missing.iter().find(|column| column.is_key && column.is_required()) {
             return Err(ConnectError::connect(format!(
-                "Cannot ALTER TABLE {name} to add missing field {}, as the field is part of the key; hint: if \
-                 the source has renamed the column, rename it in this table too",
+                "Cannot ALTER TABLE {name} to add missing field {}, as the field is part of the key; hint: add \
+                 the column, or rename it if the source has done so",
                 column.name
             ))
             .into());
@@ -551,6 +586,10 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         if !D::HAS_TRANSACTIONAL_DDL {
             return Ok(());
         }
+        self.run(sql).await
+    }
+
+    async fn run(&mut self, sql: &str) -> Result<(), WriteError> {
         let result = self.connection.run(sql).await;
         result.map_err(|error| WriteError::from_database_error(error, &format!("cannot run {sql}")))
     }
@@ -575,14 +614,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
     fn specify(&self, new: &[SinkColumn], all: &[SinkColumn]) -> Result<Vec<String>, ConnectError> {
         let mut specifications = Vec::new();
         for column in new {
-            let own = self.config.debezium.and_then(|_| D::debezium_type_of(column));
-            let kind = own.or_else(|| self.connection.type_of(column, all)).ok_or_else(|| {
-                ConnectError::connect(format!(
-                    "{} ({}) type doesn't have a mapping to the SQL database column type",
-                    column.schema.name.as_deref().unwrap_or("null"),
-                    column.schema.kind.name()
-                ))
-            })?;
+            let kind = self.type_of(column, all)?;
             let quotes = self.config.quotes::<D>();
             let mut sql =
                 statements::specification::<D>(quotes, column, &kind, self.config.zone.as_ref())?;
@@ -595,12 +627,29 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         Ok(specifications)
     }
 
-    /// Runs a DDL statement.
-    async fn run_ddl(&mut self, sql: &str) -> Result<(), WriteError> {
+    /// Returns the SQL type of a new column.
+    fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Result<String, ConnectError> {
+        let own = self.config.debezium.and_then(|_| D::debezium_type_of(column));
+        own.or_else(|| self.connection.type_of(column, all)).ok_or_else(|| {
+            ConnectError::connect(format!(
+                "{} ({}) type doesn't have a mapping to the SQL database column type",
+                column.schema.name.as_deref().unwrap_or("null"),
+                column.schema.kind.name()
+            ))
+        })
+    }
+
+    fn check_not_frozen(&self) -> Result<(), WriteError> {
         if self.is_frozen {
             let message = format!("table {} changed while a batch was being written", self.name);
             return Err(ConnectError::retriable(message).into());
         }
+        Ok(())
+    }
+
+    /// Runs a DDL statement.
+    async fn run_ddl(&mut self, sql: &str) -> Result<(), WriteError> {
+        self.check_not_frozen()?;
         tracing::info!(sql, "changing the database schema");
         self.connection.run(sql).await.map_err(|error| {
             if error.is_already_exists() {
@@ -633,23 +682,12 @@ mod tests {
         check_names::<D>(&D::table("t", false), &columns).is_err()
     }
 
-    fn text(is_primary: bool) -> ExistingColumn {
-        ExistingColumn {
-            kind: "text".to_owned(),
-            is_primary,
-            is_required: false,
-            rejects_null: false,
-            is_loose: false,
-            has_row_security: false,
-            is_identity: false,
-            precision: None,
-        }
-    }
-
     #[test]
     fn a_renamed_key_is_followed_only_if_it_is_unambiguous() {
         let existing = [("a", true), ("b", true), ("c", false)];
-        let existing = Columns::from(existing.map(|(name, is_key)| (name.into(), text(is_key))));
+        let existing = Columns::from(
+            existing.map(|(name, is_key)| (name.into(), ExistingColumn::example(is_key))),
+        );
         for (key, expected) in
             [("x a", Some("ba")), ("x y", None), ("x", None), ("x c", None), ("x a c", None)]
         {
@@ -669,7 +707,7 @@ mod tests {
             column
         };
         let mut columns = [("a", false), ("b", true), ("c", true)].map(column).to_vec();
-        let existing = Columns::from([("b".to_owned(), text(false))]);
+        let existing = Columns::from([("b".to_owned(), ExistingColumn::example(false))]);
         omit_undeclared(&Postgres::table("t", false), &existing, &mut columns);
         assert_eq!(columns, [("a", false), ("b", true)].map(column));
     }

@@ -79,9 +79,13 @@ impl<D: SinkDialect> Writer<D> {
         self.offset_keys.topic_identified(topic, id);
     }
 
-    /// Updates the warnings about tables, if the writer is connected.
-    pub async fn update_warnings(&mut self) {
+    /// Completes pending keys and updates the warnings about tables, if the writer is connected.
+    pub async fn check_tables(&mut self) {
         let Some(mut connection) = self.connection.take() else { return };
+        if let Err(failure) = self.tables.complete_keys(&mut connection, &self.config).await {
+            tracing::warn!(error = %failure.error, "cannot complete the new key of a table");
+            return connection.close().await;
+        }
         match self.warnings.update(&mut connection, &self.config).await {
             Ok(()) => self.connection = Some(connection),
             // The next batch reconnects, and reports an outage.
@@ -313,8 +317,13 @@ impl<D: SinkDialect> Writer<D> {
         let values = columns.iter().zip(old.into_iter().chain(new));
         let row = values.map(|(column, value)| self.parameter(column, &value));
         let rows = vec![row.collect::<Result<_, _>>()?];
-        let run =
-            Run { action: Action::Update, table: table.clone(), columns: columns.into(), rows };
+        let run = Run {
+            action: Action::Update,
+            table: table.clone(),
+            columns: columns.into(),
+            rows,
+            pending_key: None,
+        };
         connection.write(self.config.quotes::<D>(), &run).await?;
         self.rows(connection, slice::from_ref(change)).await.map(|()| true)
     }
@@ -426,7 +435,10 @@ impl<D: SinkDialect> Writer<D> {
             Ok::<_, ConnectError>(text)
         };
         let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
-        Ok(Some(Run { action, table: table.clone(), columns, rows: vec![row] }))
+        let concerns_keyless_row =
+            matches!(action, Action::Upsert | Action::Change) || change.is_for_keyless_row();
+        let pending_key = self.tables.pending_key(table).filter(|_| concerns_keyless_row).cloned();
+        Ok(Some(Run { action, table: table.clone(), columns, rows: vec![row], pending_key }))
     }
 
     fn parameter(
@@ -446,10 +458,12 @@ async fn flush<D: SinkDialect>(
     quotes: Quotes,
     run: Option<Run>,
 ) -> Result<(), WriteError> {
-    match run {
-        Some(run) => connection.write(quotes, &run).await,
-        None => Ok(()),
+    let Some(run) = run else { return Ok(()) };
+    let pending_key = run.pending_key.as_ref().filter(|_| run.action != Action::Delete);
+    if let Some(assignments) = pending_key.and_then(|key| key.assignments(&run)) {
+        connection.write(quotes, &assignments).await?;
     }
+    connection.write(quotes, &run).await
 }
 
 /// Removes all rows of a table, if it exists, without committing the transaction.
@@ -466,6 +480,6 @@ async fn truncate<D: SinkDialect>(connection: &mut D, table: &str) -> Result<(),
 
 /// Returns true if both runs can be written with the same statement.
 fn continues(run: &Run, next: &Run) -> bool {
-    (run.action, &run.table) == (next.action, &next.table)
+    (run.action, &run.table, &run.pending_key) == (next.action, &next.table, &next.pending_key)
         && (Arc::ptr_eq(&run.columns, &next.columns) || run.columns == next.columns)
 }

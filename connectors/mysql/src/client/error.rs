@@ -18,7 +18,7 @@ const TRANSIENT: &[&[u16]] = &[
     // A former primary after a failover.
     &[1290, 1792, 1836],
     // A migration is replacing a table or column. The next attempt reloads the metadata.
-    &[1054, 1146, 1412],
+    &[1054, 1146, 1412, 1684],
 ];
 
 /// Codes for row errors that cannot be recognized by their SQLSTATE: an oversized statement; a

@@ -324,6 +324,10 @@ impl SinkTask for ProgramTask {
         Box::pin(async move { self.call(Call::Tick).await.map(|_| ()) })
     }
 
+    fn buffers_records(&self) -> bool {
+        self.calls.contains(Call::Committable(SinkOffsets::new()).name())
+    }
+
     fn committable<'a>(
         &'a mut self,
         reached: &'a SinkOffsets,

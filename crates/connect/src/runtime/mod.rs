@@ -1,7 +1,9 @@
 //! Runs a worker's tasks. Tasks are isolated: a failure or panic in one does not affect the others.
 
+mod barrier;
 mod dead_letters;
 mod errors;
+mod held_partitions;
 mod plan;
 mod positions;
 mod replays;
@@ -11,6 +13,7 @@ mod source;
 mod stages;
 mod stall;
 mod submitted_records;
+mod topic_reader;
 mod topics;
 mod transactions;
 

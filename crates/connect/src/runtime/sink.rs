@@ -24,6 +24,7 @@ use super::dead_letters::DeadLetterQueue;
 use super::errors::{
     ErrorPolicy, FailedRecord, RETRY, RecordFailure, Stage, report_retry, with_causes,
 };
+use super::held_partitions::HeldPartitions;
 use super::positions::{with_positions, with_stage};
 use super::replays::{self, Replays};
 use super::reporter::Reporter;
@@ -91,6 +92,7 @@ struct SinkRunner {
     /// Whether the sink has seen `batch`, which must then not grow.
     is_offered: bool,
     replays: Replays,
+    held: HeldPartitions,
     /// Offsets after `batch` and after skipped records.
     reached: BTreeMap<TopicPartition, i64>,
     /// Topics that `topics.regex` has matched.
@@ -129,6 +131,7 @@ pub async fn run(
     let dead_letters = DeadLetterQueue::open(&context.config, &config, &id).await?;
     let delivered = Delivered::default();
     let resets_offsets = settings.offset_reset != OffsetReset::None;
+    let held = HeldPartitions::new(&settings);
     let mut consumer = Consumer::new(settings).map_err(client_error)?;
     consumer.disable_discontinuity_warnings();
     if resets_offsets {
@@ -145,6 +148,7 @@ pub async fn run(
         origins: Vec::new(),
         is_offered: false,
         replays: Replays::default(),
+        held,
         reached: BTreeMap::new(),
         matched: Arc::default(),
         assigned: BTreeSet::new(),
@@ -233,7 +237,7 @@ impl SinkRunner {
                     || !self.replays.unknown().is_empty();
                 self.set_paused(target == TaskTarget::Pause || is_waiting)?;
                 let timeout = if is_waiting { RETRY_BACKOFF } else { POLL_TIMEOUT };
-                let polled = tokio::select! {
+                let mut polled = tokio::select! {
                     biased;
                     changed = target_receiver.changed() => match changed {
                         Ok(()) => break,
@@ -243,6 +247,11 @@ impl SinkRunner {
                 };
                 self.handle_discontinuities();
                 self.follow_assignment(&mut *task).await?;
+                if !task.buffers_records() {
+                    self.held.release(&mut self.consumer).await;
+                    let admitted = self.held.admit(&mut self.consumer, polled).await;
+                    polled = admitted.map_err(client_error)?;
+                }
                 let polled = self.restore_batches(polled).await?;
                 self.unconverted.extend(polled);
                 if !self.is_offered {
@@ -252,7 +261,7 @@ impl SinkRunner {
                     self.deliver(&mut *task).await?;
                     self.tick(&mut *task).await?;
                 }
-                self.commit_if_due(task.needs_stable_batches());
+                self.commit_if_due(task.needs_stable_batches() || !self.held.is_empty());
             }
         }
     }
@@ -261,7 +270,7 @@ impl SinkRunner {
         let assigned = self.consumer.assignment();
         let changed =
             if paused { self.consumer.pause(&assigned) } else { self.consumer.resume(&assigned) };
-        changed.map_err(client_error)
+        changed.and_then(|()| self.consumer.pause(&self.held.partitions())).map_err(client_error)
     }
 
     /// Reports breaks in the consumed partitions, and treats the partitions of recreated topics as
@@ -302,6 +311,7 @@ impl SinkRunner {
         self.origins.retain(is_read);
         self.unconverted.retain(is_read);
         self.replays.retain(is_kept);
+        self.held.retain(is_kept);
         let lost: Vec<SinkPartition> =
             self.assigned.iter().filter(|key| !is_kept(key)).map(to_sink_partition).collect();
         let is_new =

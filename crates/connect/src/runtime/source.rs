@@ -1,18 +1,18 @@
 //! The source task loop: polls, transforms, converts and sends records, and commits their offsets.
 
 mod delete_events;
+mod key_changes;
 mod key_shape;
 mod live_rows;
 mod ownership;
 mod removals;
-mod topic_reader;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use ottla_client::producer::Delivery;
-use ottla_client::{Error, Producer, ProducerRecord};
+use ottla_client::{ClientConfig, Error, Producer, ProducerRecord};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::removal::Removal;
 use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask, TransactionEnd};
@@ -20,6 +20,7 @@ use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use self::key_changes::KeyChanges;
 use self::removals::Removals;
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
 use super::reporter::Reporter;
@@ -48,9 +49,12 @@ struct SourceRunner {
     stages: Stages,
     topics: Option<TopicCreation>,
     producer: Producer,
+    /// The configuration of the producer, with which the task also reads its topics.
+    client: ClientConfig,
     offsets: ConnectorOffsets,
     commits: Commits,
     removals: Removals,
+    key_changes: KeyChanges,
     /// The topic of the record being sent. The buffer is reused to avoid an allocation per record.
     sending_to: String,
 }
@@ -188,7 +192,9 @@ impl SourceRunner {
             topics: TopicCreation::new(worker, config)?,
             producer,
             commits,
-            removals: Removals::new(client),
+            client,
+            removals: Removals::default(),
+            key_changes: KeyChanges::default(),
             offsets,
             context: Arc::clone(context),
             id: id.clone(),
@@ -366,6 +372,7 @@ impl SourceRunner {
         let mut report = |failure: RecordFailure<'_>| {
             policy.report(task, &failure, FailedRecord::Source(original.as_ref()));
         };
+        let unchecked = self.key_changes.unchecked(&record);
         let mut delivery = None;
         if let Some(record) = self.stages.transform(&self.policy, record, &mut report).await?
             && let Some(converted) =
@@ -375,6 +382,9 @@ impl SourceRunner {
                 topics.ensure(&record.topic).await?;
             }
             self.context.track_topic(&self.id, &record.topic);
+            if let Some(key) = unchecked {
+                Box::pin(self.check_key(key, &record.topic, &record.key)).await;
+            }
             delivery = self
                 .dispatch(ProducerRecord {
                     topic: record.topic,
@@ -399,7 +409,11 @@ impl SourceRunner {
         }
     }
 
-    async fn dispatch(&mut self, record: ProducerRecord) -> Result<Option<Delivery>, ConnectError> {
+    async fn dispatch(
+        &mut self,
+        mut record: ProducerRecord,
+    ) -> Result<Option<Delivery>, ConnectError> {
+        self.key_changes.add_header(&mut record);
         if let Commits::Transactions(transactions) = &mut self.commits {
             if record.topic == self.offsets.topic() {
                 return Err(ConnectError::connect(

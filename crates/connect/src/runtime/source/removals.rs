@@ -17,18 +17,17 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::OffsetSpec;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::producer::Delivery;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{
-    Bytes, ClientConfig, ConsumerRecord, Error, ErrorCode, ProducerRecord, RecordHeader,
-    TimestampType,
+    Bytes, ConsumerRecord, Error, ErrorCode, ProducerRecord, RecordHeader, TimestampType,
 };
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::{SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::removal::{FORMER_KEY_HEADER, REMOVED, RENAMED, Removal, Scope};
+use ottla_connect_api::removal::{FORMER_KEY_HEADER, OUTDATED, REMOVED, RENAMED, Removal, Scope};
 use ottla_connect_api::{ConnectError, SourceTask};
 use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::time::sleep;
@@ -39,11 +38,11 @@ use super::delete_events::{Filler, KeyValues, Template, member, row_of, tombston
 use super::key_shape::{Encoding, KeyShape};
 use super::live_rows::{LiveRows, StoredKey, key_hash, row_hash};
 use super::ownership::{Ownership, Samples, Verdict, Writers};
-use super::topic_reader::{Offsets, TopicReader};
 use super::{Commits, SourceRunner, handle_send_error};
 use crate::runtime::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
 use crate::runtime::stages::{Converted, StageResult, Stages};
 use crate::runtime::stall::StallWatch;
+use crate::runtime::topic_reader::{Offsets, TopicReader};
 
 /// Memory for the keys of one pass over a topic.
 const KEYS_BYTES_MAX: usize = 128 << 20;
@@ -58,18 +57,11 @@ const READ: &str = "reading a topic for deletes";
 const WAIT: &str = "commit before a snapshot";
 
 /// A task's state between removals, by the tables' topics before the transforms.
+#[derive(Default)]
 pub struct Removals {
-    client: ClientConfig,
     marks: BTreeMap<String, Offsets>,
     /// The offsets before which all of a table's rows have been deleted.
     cleared: BTreeMap<String, Offsets>,
-}
-
-impl Removals {
-    /// `client` is the configuration of the task's producer.
-    pub fn new(client: ClientConfig) -> Removals {
-        Removals { client, marks: BTreeMap::new(), cleared: BTreeMap::new() }
-    }
 }
 
 /// A removal in progress.
@@ -86,6 +78,10 @@ struct Plan {
     sample_key: SchemaAndValue,
     shape: Option<KeyShape>,
     former_keys: FormerKeys,
+    /// Whether a deleted key differs from the current key in its columns or their types.
+    has_deleted_former_key: bool,
+    /// Whether a barrier orders the further deletes after the refreshed rows.
+    follows_snapshot: bool,
     /// Reasons why some rows get no delete.
     gaps: Vec<&'static str>,
 }
@@ -100,6 +96,7 @@ struct Row {
     identity: Option<Identity>,
 }
 
+#[derive(Clone)]
 enum Event {
     /// The key's values, and the row's own template if it has one.
     Derived(KeyValues, Option<Arc<Template>>),
@@ -210,6 +207,11 @@ impl SourceRunner {
                 return Ok(());
             }
         };
+        if let Some(key) =
+            plan.template().and_then(|_| self.key_changes.unchecked(&plan.request.event))
+        {
+            self.check_key(key, &plan.topic, &plan.sample_key).await;
+        }
         loop {
             self.settle(Vec::new(), task).await?;
             match self.attempt(&mut plan, task).await {
@@ -230,6 +232,10 @@ impl SourceRunner {
             }
         }
         resolve(READ);
+        // A row that is gone can return under its new key, in another partition than its delete.
+        if plan.has_deleted_former_key {
+            self.add_barrier(&plan.topic).await;
+        }
         // The removal that follows a mark reports the same gaps.
         plan.gaps
             .iter()
@@ -251,6 +257,8 @@ impl SourceRunner {
             sample_key: SchemaAndValue::NULL,
             shape: None,
             former_keys: FormerKeys::default(),
+            has_deleted_former_key: false,
+            follows_snapshot: false,
             gaps: Vec::new(),
         };
         let request = &plan.request;
@@ -319,7 +327,7 @@ impl SourceRunner {
     }
 
     /// Returns the shape that a key has after it is written to the topic and read again.
-    async fn shape(&mut self, topic: &str, key: SchemaAndValue) -> Option<KeyShape> {
+    pub(super) async fn shape(&mut self, topic: &str, key: SchemaAndValue) -> Option<KeyShape> {
         let policy = ErrorPolicy::new(&Properties::new());
         let record = ConnectRecord { key, ..ConnectRecord::new(topic, SchemaAndValue::NULL) };
         let converted = self.stages.to_bytes(&policy, &record, &mut |_| {}).await.ok()??;
@@ -347,8 +355,8 @@ impl SourceRunner {
     async fn attempt(&mut self, plan: &mut Plan, task: &mut dyn SourceTask) -> Result<(), Failure> {
         let table = plan.request.event.topic.clone();
         let mut reader =
-            TopicReader::open(&self.removals.client, &self.producer, &plan.topic).await?;
-        let end = reader.offsets(OffsetSpec::Latest).await?;
+            TopicReader::open(&self.client, self.producer.cluster(), &plan.topic).await?;
+        let end = reader.offsets(OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
         let is_current = |offsets: &&Offsets| offsets.topic_id == end.topic_id;
         let mark = self.removals.marks.get(&table).filter(is_current).cloned();
         match (plan.request.scope, mark) {
@@ -379,7 +387,8 @@ impl SourceRunner {
         end: &Offsets,
         task: &mut dyn SourceTask,
     ) -> Result<(), Failure> {
-        let mut start = reader.offsets(OffsetSpec::Earliest).await?;
+        let mut start =
+            reader.offsets(OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?;
         let cleared = self.removals.cleared.get(&plan.table());
         let cleared = cleared.filter(|offsets| offsets.topic_id == end.topic_id);
         for (partition, offset) in &mut start.by_partition {
@@ -416,7 +425,14 @@ impl SourceRunner {
             let gone = self.gone_rows(plan, reader, &span, hashes, task).await?;
             let is_gone = |identity: Identity| identity.hashes().all(|hash| gone.contains(&hash));
             let mut deliveries = Vec::new();
+            let mut keys = Vec::new();
             for Outcome { mut stale, refreshed } in outcomes {
+                for Stale { row, .. } in &stale {
+                    if row.identity.is_some_and(|own| own.is_outdated(&gone)) {
+                        let records = self.outdated_deletes(plan, &row.event).await?;
+                        self.dispatch_together(records, &mut deliveries, task).await?;
+                    }
+                }
                 if !refreshed.is_empty() {
                     has_replaced_keys |= !stale.is_empty();
                     // If the old row had both columns, the keys' values are equal only by chance.
@@ -431,10 +447,16 @@ impl SourceRunner {
                     // A sink may convert this key to the key of any row.
                     repeats_all |= stale.encoding == Encoding::Retyped
                         && plan.request.scope == Scope::Unrefreshed;
-                    let records = self.deletes(plan, stale, None, span.partitions()).await?;
-                    self.dispatch_together(records, &mut deliveries, task).await?;
-                    count += 1;
+                    keys.push(stale);
                 }
+            }
+            // A refreshed row can wait in a sink for a row that is gone, so no barrier may precede
+            // the deletes of those.
+            keys.sort_by_key(|stale| stale.is_superseded);
+            for stale in keys {
+                let records = self.deletes(plan, stale, None, span.partitions()).await?;
+                self.dispatch_together(records, &mut deliveries, task).await?;
+                count += 1;
             }
             self.settle(deliveries, task).await?;
         }
@@ -586,7 +608,13 @@ impl SourceRunner {
     ) -> Result<Vec<ProducerRecord>, ConnectError> {
         let Stale { key, hash, encoding, is_superseded, row } = stale;
         let Row { mut event, key_schema, has_former_column, .. } = row;
+        plan.has_deleted_former_key |= encoding != Encoding::Current;
         let is_rekeyed = encoding == Encoding::Rekeyed;
+        // The row's new record may be in another partition, and a sink may need it first.
+        if is_rekeyed && (is_superseded || row_partition.is_some()) && !plan.follows_snapshot {
+            self.add_barrier(&plan.topic).await;
+            plan.follows_snapshot = true;
+        }
         let reason = match row_partition {
             // A current key has the same values, as after a rename.
             Some(_) if is_rekeyed => RENAMED,
@@ -624,10 +652,28 @@ impl SourceRunner {
                 headers.push(RecordHeader { key: KEY_SCHEMA_HEADER.into(), value });
             }
             if is_former_key {
-                let value = Some(Bytes::from_static(reason.as_bytes()));
-                headers.push(RecordHeader { key: FORMER_KEY_HEADER.into(), value });
+                headers.push(former_key_header(reason));
             }
             records.push(record);
+        }
+        Ok(records)
+    }
+
+    /// Returns the records that delete the current key of an [outdated](Identity::is_outdated) row.
+    async fn outdated_deletes(
+        &mut self,
+        plan: &mut Plan,
+        event: &Event,
+    ) -> Result<Vec<ProducerRecord>, ConnectError> {
+        let (Event::Derived(values, _), Some(shape)) = (event, &plan.shape) else {
+            return Ok(Vec::new());
+        };
+        let value = |name| Some(values.iter().find(|(own, _)| own == name)?.1.clone());
+        let hash = key_hash(&Value::Array(shape.names().filter_map(value).collect()));
+        let mut records = self.convert_delete(plan, event.clone(), hash).await?;
+        records.retain(|record| record.key.is_some());
+        for record in &mut records {
+            record.headers.push(former_key_header(OUTDATED));
         }
         Ok(records)
     }
@@ -855,6 +901,10 @@ impl Plan {
             self.gaps.push(gap);
         }
     }
+}
+
+fn former_key_header(reason: &'static str) -> RecordHeader {
+    RecordHeader { key: FORMER_KEY_HEADER.into(), value: Some(reason.into()) }
 }
 
 fn with_tombstone(event: ConnectRecord, request: &Removal) -> Vec<ConnectRecord> {

@@ -30,6 +30,12 @@ impl Identity {
     pub fn has_both_keys(self) -> bool {
         self.current.is_some()
     }
+
+    /// Returns true if the row remains, but with other values in the columns of the current key. A copy
+    /// with that key then has the row twice.
+    pub fn is_outdated(self, gone: &HashSet<u64>) -> bool {
+        !gone.contains(&self.former) && self.current.is_some_and(|hash| gone.contains(&hash))
+    }
 }
 
 /// The columns by which a table's old rows are identified, with the kinds of their values.

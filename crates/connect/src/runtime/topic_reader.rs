@@ -1,4 +1,4 @@
-//! Reads a topic that a source task has written, as the principal that has written it.
+//! Reads parts of a topic that a task writes or consumes, as the task's own principal.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, ConsumerRecord, Error, Producer, TopicPartition,
+    Admin, ClientConfig, Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition,
     Uuid,
 };
 
 /// Timeout of a poll, after which the positions may have passed transaction markers.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);
-/// Time allowed for a broker to learn of a topic that the producer already knows.
+/// Time allowed for a broker to learn of a topic that the task already knows.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An offset for each partition of a topic.
@@ -39,10 +39,11 @@ pub struct TopicReader {
 }
 
 impl TopicReader {
-    /// Looks up a topic, which has no partitions if it does not exist.
+    /// Looks up a topic, which has no partitions if it does not exist. `known` is the cluster of the
+    /// task's own client.
     pub async fn open(
         client: &ClientConfig,
-        producer: &Producer,
+        known: &Cluster,
         topic: &str,
     ) -> Result<TopicReader, Error> {
         let consumer = Consumer::new(ConsumerConfig {
@@ -53,7 +54,7 @@ impl TopicReader {
             create_topics: false,
             ..ConsumerConfig::new("", None)
         })?;
-        let is_written = !producer.cluster().metadata().partitions_of(topic).is_empty();
+        let is_written = !known.metadata().partitions_of(topic).is_empty();
         let image = if is_written {
             consumer.cluster().metadata_once_known(&[topic], METADATA_TIMEOUT).await?
         } else {
@@ -67,12 +68,24 @@ impl TopicReader {
         Ok(TopicReader { consumer, topic_id, partitions, unread: Vec::new() })
     }
 
-    /// Returns the start or end offsets. The end includes the records behind an open transaction.
-    pub async fn offsets(&mut self, spec: OffsetSpec) -> Result<Offsets, Error> {
+    pub fn topic_id(&self) -> Uuid {
+        self.topic_id
+    }
+
+    pub fn partitions(&self) -> &[TopicPartition] {
+        &self.partitions
+    }
+
+    /// Returns the start or end offsets.
+    pub async fn offsets(
+        &mut self,
+        spec: OffsetSpec,
+        isolation: IsolationLevel,
+    ) -> Result<Offsets, Error> {
         let queries: Vec<_> =
             self.partitions.iter().map(|partition| (partition.clone(), spec)).collect();
         let admin = Admin::new(self.consumer.cluster().clone());
-        let found = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?;
+        let found = admin.list_offsets(&queries, isolation).await?;
         let mut by_partition = BTreeMap::new();
         for (partition, resolved) in found {
             by_partition.insert(partition.partition, resolved.map_err(Error::Api)?.offset);
