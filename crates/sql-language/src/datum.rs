@@ -14,6 +14,7 @@ use ottla_java::number::double_text;
 use ottla_java::order::HashCode;
 
 use crate::interval::Interval;
+use crate::jsonb::Jsonb;
 use crate::time;
 use crate::types::SqlType;
 
@@ -50,6 +51,10 @@ pub enum Datum {
     Timestamp(i64),
     /// A length of time.
     Interval(Interval),
+    /// The text of a valid JSON document.
+    Json(Arc<str>),
+    /// A parsed JSON document.
+    Jsonb(Arc<Jsonb>),
     /// An array.
     Array(Arc<[Datum]>),
     /// A map, sorted by key.
@@ -77,6 +82,8 @@ impl Datum {
             Self::Time(_) => "TIME",
             Self::Timestamp(_) => "TIMESTAMP",
             Self::Interval(_) => "INTERVAL",
+            Self::Json(_) => "JSON",
+            Self::Jsonb(_) => "JSONB",
             Self::Array(_) => "ARRAY",
             Self::Map(_) => "MAP",
             Self::Struct(_) => "STRUCT",
@@ -86,6 +93,11 @@ impl Datum {
     /// Creates a string.
     pub fn string(text: impl AsRef<str>) -> Self {
         Self::String(text.as_ref().into())
+    }
+
+    /// Creates a `JSONB` value.
+    pub fn jsonb(document: Jsonb) -> Self {
+        Self::Jsonb(Arc::new(document))
     }
 
     /// Creates an array.
@@ -146,7 +158,7 @@ impl Datum {
     pub fn from_integer(number: i128, kind: &SqlType) -> Result<Self, String> {
         let fitted = match kind {
             SqlType::Integer => i32::try_from(number).map(Self::Integer),
-            SqlType::Decimal(..) => Ok(Self::Decimal(Decimal::new(number, 0))),
+            _ if kind.is_decimal() => Ok(Self::Decimal(Decimal::new(number, 0))),
             _ => i64::try_from(number).map(Self::Bigint),
         };
         fitted.map_err(|_| format!("Numeric field overflow: {number}"))
@@ -165,6 +177,8 @@ impl Datum {
             Self::Map(_) => 7,
             Self::Struct(_) => 8,
             Self::Interval(_) => 9,
+            Self::Json(_) => 10,
+            Self::Jsonb(_) => 11,
         }
     }
 }
@@ -179,6 +193,8 @@ impl Ord for Datum {
             (Self::Interval(left), Self::Interval(right)) => {
                 left.length_ms().cmp(&right.length_ms())
             }
+            (Self::Json(left), Self::Json(right)) => left.cmp(right),
+            (Self::Jsonb(left), Self::Jsonb(right)) => left.compare(right),
             (Self::Array(left), Self::Array(right)) => left.cmp(right),
             (Self::Map(left), Self::Map(right)) => left.cmp(right),
             (Self::Struct(left), Self::Struct(right)) => {
@@ -252,7 +268,8 @@ impl fmt::Display for Datum {
             Self::Bigint(number) => write!(f, "{number}"),
             Self::Double(number) => f.write_str(&double_text(*number)),
             Self::Decimal(number) => f.write_str(&number.plain()),
-            Self::String(text) => f.write_str(text),
+            Self::String(text) | Self::Json(text) => f.write_str(text),
+            Self::Jsonb(document) => write!(f, "{document}"),
             Self::Bytes(bytes) => f.write_str(&STANDARD.encode(bytes)),
             Self::Date(days) => f.write_str(&time::format_date(*days)),
             Self::Time(milliseconds) => f.write_str(&time::format_time(*milliseconds)),
@@ -287,7 +304,12 @@ fn measure(value: &Datum, depth: usize) -> usize {
         sum.saturating_add(ELEMENT_BYTES).saturating_add(measure(part, depth + 1))
     };
     match value {
-        Datum::String(text) => text.len(),
+        Datum::String(text) | Datum::Json(text) => text.len(),
+        Datum::Jsonb(document) => document.size(),
+        // Only a decimal without a fixed scale can be this large.
+        Datum::Decimal(number) if number.unscaled.bits() > 1 << 13 => {
+            number.unscaled.bits() as usize / 8
+        }
         Datum::Bytes(bytes) => bytes.len(),
         _ if depth > DEPTH_MAX => usize::MAX,
         Datum::Array(elements) => elements.iter().fold(0, add),

@@ -11,6 +11,7 @@ use ottla_java::decimal::Decimal;
 
 use crate::datum::{Datum, Row};
 use crate::interval::Interval;
+use crate::jsonb::Jsonb;
 
 /// Maximum nesting depth when decoding.
 const DEPTH_MAX: u32 = 200;
@@ -32,8 +33,10 @@ pub mod tag {
     pub const ARRAY: u8 = 12;
     pub const MAP: u8 = 13;
     pub const STRUCT: u8 = 14;
-    /// Occurs only in the memory of a one-time query.
     pub const INTERVAL: u8 = 15;
+    pub const JSON: u8 = 16;
+    /// Followed by the document's text.
+    pub const JSONB: u8 = 17;
 }
 
 /// Decodes a row. Returns `None` if the data is malformed.
@@ -57,7 +60,8 @@ pub fn value_len(value: &Datum) -> usize {
         Datum::Bigint(_) | Datum::Double(_) | Datum::Timestamp(_) => 8,
         Datum::Interval(_) => 24,
         Datum::Decimal(number) => 4 + 4 + number.unscaled.bits() as usize / 8 + 1,
-        Datum::String(text) => 4 + text.len(),
+        Datum::String(text) | Datum::Json(text) => 4 + text.len(),
+        Datum::Jsonb(document) => 4 + document.size(),
         Datum::Bytes(content) => 4 + content.len(),
         Datum::Array(elements) => 4 + elements.iter().map(value_len).sum::<usize>(),
         Datum::Map(entries) => {
@@ -80,7 +84,7 @@ pub fn exact_len(value: &Datum) -> Option<usize> {
 pub fn has_exact_len(value: &Datum, depth: u32) -> bool {
     match value {
         _ if depth > DEPTH_MAX => false,
-        Datum::Decimal(_) | Datum::Bytes(_) | Datum::Map(_) => false,
+        Datum::Decimal(_) | Datum::Bytes(_) | Datum::Jsonb(_) | Datum::Map(_) => false,
         Datum::Array(elements) => elements.iter().all(|element| has_exact_len(element, depth + 1)),
         Datum::Struct(fields) => fields.iter().all(|(_, field)| has_exact_len(field, depth + 1)),
         _ => true,
@@ -174,6 +178,14 @@ pub fn write(value: &Datum, bytes: &mut impl BufMut) {
         Datum::String(text) => {
             bytes.put_u8(tag::STRING);
             write_bytes(text.as_bytes(), bytes);
+        }
+        Datum::Json(text) => {
+            bytes.put_u8(tag::JSON);
+            write_bytes(text.as_bytes(), bytes);
+        }
+        Datum::Jsonb(document) => {
+            bytes.put_u8(tag::JSONB);
+            write_bytes(document.to_string().as_bytes(), bytes);
         }
         Datum::Bytes(content) => {
             bytes.put_u8(tag::BYTES);
@@ -271,6 +283,8 @@ pub fn read(bytes: &mut &[u8], depth: u32) -> Option<Datum> {
             Datum::Decimal(Decimal::new(BigInt::from_signed_bytes_be(read_bytes(bytes)?), scale))
         }
         tag::STRING => Datum::String(read_text(bytes)?),
+        tag::JSON => Datum::Json(read_text(bytes)?),
+        tag::JSONB => Datum::jsonb(Jsonb::parse(str::from_utf8(read_bytes(bytes)?).ok()?).ok()?),
         tag::BYTES => Datum::Bytes(Bytes::copy_from_slice(read_bytes(bytes)?)),
         tag::DATE => Datum::Date(bytes.try_get_i32().ok()?),
         tag::TIME => Datum::Time(bytes.try_get_i32().ok()?),

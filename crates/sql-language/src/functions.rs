@@ -19,6 +19,7 @@ mod overloads;
 mod pattern_cache;
 pub(crate) mod postgresql;
 mod ranked;
+mod ranking;
 #[cfg(test)]
 mod regex_tests;
 mod rows;
@@ -40,7 +41,7 @@ use ottla_java::similar::nearest;
 
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
-use crate::parser::syntax::CONCATENATION;
+use crate::parser::syntax::{ANY_OF, CONCATENATION, SLICE, TYPE_LIMIT, is_operator};
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
@@ -51,6 +52,7 @@ pub use constants::check_constant;
 pub use descriptions::description;
 pub use overloads::choose_overload;
 use overloads::resolve;
+pub use postgresql::{set_columns, to_jsonb};
 use signature::{ParamType, Signature};
 pub use text::split_part;
 
@@ -179,7 +181,7 @@ impl FunctionRegistry {
         functions.variants = vec![
             (Rules::Postgresql, Arc::new(functions.postgresql_variants())),
             (Rules::Legacy, Arc::new(Self::legacy_variants())),
-            (Rules::Standard, Arc::new(Self::standard_variants())),
+            (Rules::Standard, Arc::new(Self::standard_variants(Rules::Standard))),
         ];
         functions
     }
@@ -191,9 +193,12 @@ impl FunctionRegistry {
         functions
     }
 
-    fn standard_variants() -> Self {
+    fn standard_variants(rules: Rules) -> Self {
         let mut functions = Self::default();
-        aggregates::register_standard(&mut functions);
+        aggregates::register_standard(&mut functions, rules);
+        if rules == Rules::Postgresql {
+            postgresql::register_statistics(&mut functions);
+        }
         whole_group::register_interval_sums(&mut functions);
         numbers::register_extremes(&mut functions, Rules::Standard);
         functions.add_lenient(SINGLE_VALUE, "BIGINT, T", "T", |a| match integer_arg(a, 0) {
@@ -204,7 +209,7 @@ impl FunctionRegistry {
     }
 
     fn postgresql_variants(&self) -> Self {
-        let mut functions = Self::standard_variants();
+        let mut functions = Self::standard_variants(Rules::Postgresql);
         postgresql::register(&mut functions, self);
         time_series::register(&mut functions);
         functions
@@ -295,52 +300,62 @@ impl FunctionRegistry {
 
     /// Returns true if `name` is an aggregate function.
     pub fn is_aggregate(&self, name: &str) -> bool {
-        self.aggregate.contains_key(name)
+        self.layers(Rules::Postgresql).any(|layer| layer.aggregate.contains_key(name))
     }
 
     /// Returns true if `name` is a table function.
     pub fn is_table_function(&self, name: &str) -> bool {
-        self.table.contains_key(name)
+        self.layers(Rules::Postgresql).any(|layer| layer.table.contains_key(name))
     }
 
     /// Returns the names of all functions.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        let names = self.scalar.keys().chain(self.table.keys()).chain(self.aggregate.keys());
-        let variants = self.layers(Rules::Postgresql).flat_map(|layer| layer.scalar.keys());
+        let variants = self.layers(Rules::Postgresql).flat_map(Self::layer_names);
         let own = variants.filter(|name| self.postgresql_only(name).is_some());
-        names.chain(own).map(String::as_str).chain(HIGHER_ORDER_FUNCTIONS)
+        self.layer_names().chain(own).chain(HIGHER_ORDER_FUNCTIONS)
     }
 
-    /// Returns the overloads of a function that only PostgreSQL's language has.
-    fn postgresql_only(&self, name: &str) -> Option<&Vec<Overload>> {
-        let is_internal = [SINGLE_VALUE, time_series::TIME_SERIES].contains(&name);
-        if is_internal || self.scalar.contains_key(name) {
+    fn layer_names(&self) -> impl Iterator<Item = &str> {
+        let names = self.scalar.keys().chain(self.table.keys()).chain(self.aggregate.keys());
+        names.map(String::as_str)
+    }
+
+    fn layer_has(&self, name: &str) -> bool {
+        self.scalar.contains_key(name)
+            || self.table.contains_key(name)
+            || self.aggregate.contains_key(name)
+    }
+
+    /// Returns the layer of a function that only PostgreSQL's language has. Operators, and the
+    /// functions that no statement can name, do not start with an uppercase letter.
+    fn postgresql_only(&self, name: &str) -> Option<&Self> {
+        if !name.starts_with(|first: char| first.is_ascii_uppercase()) || self.layer_has(name) {
             return None;
         }
-        self.layers(Rules::Postgresql).find_map(|layer| layer.scalar.get(name))
+        self.layers(Rules::Postgresql).find(|layer| layer.layer_has(name))
     }
 
     /// Returns true if a function with this name exists.
     pub fn is_known(&self, name: &str) -> bool {
-        self.is_in_both_languages(name) || self.postgresql_only(name).is_some()
+        self.is_in_both_languages(name)
+            || self.postgresql_only(name).is_some()
+            || is_operator(name)
+            || [ANY_OF, SLICE, TYPE_LIMIT].contains(&name)
     }
 
     /// Returns true if ksqlDB's language has a function with this name too.
     pub fn is_in_both_languages(&self, name: &str) -> bool {
-        self.scalar.contains_key(name)
-            || self.is_aggregate(name)
-            || self.is_table_function(name)
-            || HIGHER_ORDER_FUNCTIONS.contains(&name)
+        self.layer_has(name) || HIGHER_ORDER_FUNCTIONS.contains(&name)
     }
 
     /// Returns true if a function of [`Rules::Standard`] is replaced under [`Rules::Postgresql`].
     pub fn differs_in_postgresql(&self, name: &str) -> bool {
-        let has_variant = |rules| {
-            self.variants
-                .iter()
-                .any(|(own, layer)| *own == rules && layer.scalar.contains_key(name))
-        };
-        has_variant(Rules::Postgresql) && !has_variant(Rules::Standard)
+        let has_variant =
+            |rules| self.variants.iter().any(|(own, layer)| *own == rules && layer.layer_has(name));
+        // These only have further overloads.
+        let is_extended = matches!(name, "ARRAY_LENGTH" | "ARRAY_SERIES");
+        has_variant(Rules::Postgresql) && !has_variant(Rules::Standard) && !is_extended
+            || matches!(name, "AVG" | "STDDEV_SAMP")
     }
 
     /// Returns the signature and return type of each overload. The return type is `None` if it
@@ -353,9 +368,9 @@ impl FunctionRegistry {
             };
             (overload.signature.clone(), result)
         };
-        let scalar = self.scalar.get(name).or_else(|| self.postgresql_only(name));
-        let overloads = scalar.into_iter().chain(self.table.get(name)).flatten();
-        let aggregates = self
+        let layer = self.postgresql_only(name).unwrap_or(self);
+        let overloads = layer.scalar.get(name).into_iter().chain(layer.table.get(name)).flatten();
+        let aggregates = layer
             .aggregate
             .get(name)
             .into_iter()
@@ -366,9 +381,14 @@ impl FunctionRegistry {
 
     /// Returns the error for an unknown function name.
     pub fn unknown_function_error(&self, name: &str) -> Error {
-        if self.postgresql_only(name).is_some() {
-            return Error::new(format!("Function {name} is not available in a ksqlDB statement."))
+        if self.layers(Rules::Postgresql).any(|layer| layer.layer_has(name)) {
+            let kind = if is_operator(name) { "Operator" } else { "Function" };
+            return Error::new(format!("{kind} {name} is not available in a ksqlDB statement."))
                 .with_state(SqlState::UndefinedFunction);
+        }
+        if set_columns(name).is_some() {
+            return Error::new(format!("{name} returns several columns. Call it in FROM."))
+                .with_state(SqlState::FeatureNotSupported);
         }
         Error::new(format!("Can't find any functions with the name '{name}'"))
             .with_state(SqlState::UndefinedFunction)
@@ -392,9 +412,10 @@ impl FunctionRegistry {
         &self,
         name: &str,
         arguments: &[Option<SqlType>],
+        rules: Rules,
     ) -> Result<ResolvedFunction> {
-        let overloads = self.table.get(name).ok_or_else(|| self.unknown_function_error(name))?;
-        resolve(name, overloads, arguments, Rules::Ksqldb)
+        let overloads = self.layers(rules).find_map(|layer| layer.table.get(name));
+        resolve(name, overloads.ok_or_else(|| self.unknown_function_error(name))?, arguments, rules)
     }
 
     /// Returns the overloads of an aggregate function.

@@ -57,6 +57,12 @@ impl Interval {
         days.saturating_mul(DAY).saturating_add(self.ms)
     }
 
+    /// Returns the length that `EXTRACT(EPOCH …)` reads, in which a year has 365.25 days instead
+    /// of the 360 of its months.
+    pub fn epoch_ms(self) -> i64 {
+        self.length_ms().saturating_add(self.months / 12 * (DAY * 21 / 4))
+    }
+
     /// Returns the length, unless it depends on the date.
     pub fn fixed_ms(self) -> Option<i64> {
         (self.months == 0).then(|| self.length_ms())

@@ -5,7 +5,7 @@
 //! - [`error`], [`stack`], [`json`]: statement errors, deep recursion and JSON helpers
 //! - [`row_error`]: the error for a row that cannot be computed
 //! - [`budget`]: the memory that queries and filters may hold
-//! - [`time`], [`interval`], [`types`], [`datum`]: SQL types and values
+//! - [`time`], [`interval`], [`numeric`], [`jsonb`], [`types`], [`datum`]: SQL types and values
 //! - [`encoding`]: the encoding of values in state stores, internal topics and requests between servers
 //! - [`text_form`]: PostgreSQL's text forms of values
 //! - [`rules`]: the two languages, and the differences between their expressions
@@ -20,6 +20,8 @@ pub mod expression;
 pub mod functions;
 pub mod interval;
 pub mod json;
+pub mod jsonb;
+pub mod numeric;
 pub mod parser;
 pub mod row_error;
 pub mod rules;

@@ -4,8 +4,12 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use ottla_java::calendar::{DAY_MS, DateTime};
+use ottla_java::decimal::Decimal;
 
 use crate::datum::Datum;
+
+/// Maximum number of elements in an array that is read.
+pub const ELEMENTS_MAX: usize = 100_000;
 
 /// Returns the text of a value that is not NULL. A map or a struct has ksqlDB's form.
 pub fn text(value: &Datum) -> Cow<'_, str> {
@@ -62,12 +66,89 @@ pub fn parse_double(text: &str) -> Option<f64> {
     (!is_nonzero || number.is_finite() && number != 0.0).then_some(number)
 }
 
+/// Reads `\x0aff`, or text in which `\\` and `\012` are bytes.
+pub fn parse_bytes(text: &str) -> Option<Vec<u8>> {
+    let number = |digits: &[u8], radix| {
+        let digit =
+            |number: u32, digit: &u8| Some(number * radix + char::from(*digit).to_digit(radix)?);
+        u8::try_from(digits.iter().try_fold(0, digit)?).ok()
+    };
+    if let Some(digits) = text.strip_prefix("\\x") {
+        let pairs = digits.as_bytes().chunks(2);
+        return pairs.map(|pair| number(pair, 16).filter(|_| pair.len() == 2)).collect();
+    }
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
+    loop {
+        let (byte, length) = match rest {
+            [] => return Some(bytes),
+            [b'\\', b'\\', ..] => (b'\\', 2),
+            [b'\\', ..] => (number(rest.get(1..4)?, 8)?, 4),
+            [byte, ..] => (*byte, 1),
+        };
+        bytes.push(byte);
+        rest = &rest[length..];
+    }
+}
+
+/// Reads a UUID, which may have braces, and a hyphen after any group of four digits.
+pub fn parse_uuid(text: &str) -> Option<String> {
+    let text = text.strip_prefix('{').map_or(Some(text), |rest| rest.strip_suffix('}'))?;
+    let is_valid = |group: &str| {
+        !group.is_empty()
+            && group.len().is_multiple_of(4)
+            && group.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
+    let digits = text.split('-').all(is_valid).then(|| text.replace('-', ""))?;
+    u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32).map(uuid)
+}
+
+/// Returns the text of a UUID.
+pub fn uuid(bits: u128) -> String {
+    let mut text = format!("{bits:032x}");
+    [8, 13, 18, 23].into_iter().for_each(|index| text.insert(index, '-'));
+    text
+}
+
+/// Splits an array with one dimension, such as `{a,"b c",NULL}`.
+pub fn array_elements(text: &str) -> Option<Vec<Option<String>>> {
+    let content = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();
+    let mut elements = Vec::new();
+    if content.is_empty() {
+        return Some(elements);
+    }
+    let mut characters = content.chars().peekable();
+    while elements.len() < ELEMENTS_MAX {
+        while characters.next_if(char::is_ascii_whitespace).is_some() {}
+        let is_quoted = characters.next_if_eq(&'"').is_some();
+        let is_content = |next: &char| *next != '"' && (is_quoted || !"{},".contains(*next));
+        let mut element = String::new();
+        while let Some(next) = characters.next_if(is_content) {
+            element.push(if next == '\\' { characters.next()? } else { next });
+        }
+        if is_quoted {
+            characters.next()?;
+            while characters.next_if(char::is_ascii_whitespace).is_some() {}
+            elements.push(Some(element));
+        } else {
+            let element = Some(element.trim_ascii_end()).filter(|element| !element.is_empty())?;
+            elements.push((!element.eq_ignore_ascii_case("null")).then(|| element.to_owned()));
+        }
+        match characters.next() {
+            None => return Some(elements),
+            Some(',') => {}
+            Some(_) => return None,
+        }
+    }
+    None
+}
+
 /// Returns the shortest digits that identify the number.
 fn double(number: f64) -> String {
     if number.is_infinite() {
         return if number < 0.0 { "-Infinity" } else { "Infinity" }.to_owned();
     }
-    let scientific = format!("{number:e}");
+    let scientific = shortest_digits(number);
     let parts = scientific.split_once('e');
     match parts.and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
         Some((digits, exponent)) if !(-4..15).contains(&exponent) => {
@@ -75,6 +156,26 @@ fn double(number: f64) -> String {
         }
         _ => number.to_string(),
     }
+}
+
+/// Returns the scientific notation. Unlike Rust's, it is never halfway to the next double.
+fn shortest_digits(number: f64) -> String {
+    let shortest = format!("{number:e}");
+    // Halfway between two smaller doubles lies a number with more than 17 digits.
+    if !number.is_finite() || number.abs() < 9e15 {
+        return shortest;
+    }
+    let exact = |number: f64| Decimal::parse(&format!("{number:.0}"));
+    let is_inside = |text: &String| {
+        let doubled = Decimal::parse(text).map(|digits| digits.plus(&digits));
+        let is_halfway =
+            |next: f64| exact(next).zip(exact(number)).map(|(a, b)| a.plus(&b)) == doubled;
+        text.parse() == Ok(number)
+            && !is_halfway(number.next_up())
+            && !is_halfway(number.next_down())
+    };
+    let longer = (0..17).map(|digits| format!("{number:.digits$e}"));
+    [shortest].into_iter().chain(longer).find(is_inside).expect("17 digits identify a double")
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {

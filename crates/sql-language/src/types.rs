@@ -18,8 +18,16 @@ pub enum SqlType {
     Double,
     /// An exact number, with its precision and scale.
     Decimal(u32, u32),
+    /// An exact number of any size. Each value is a decimal with a scale that is not negative.
+    Numeric,
     /// A string.
     String,
+    /// A UUID. Each value is a string in the lowercase form with hyphens, which sorts as its bytes.
+    Uuid,
+    /// The text of a JSON document.
+    Json,
+    /// A parsed JSON document.
+    Jsonb,
     /// A byte string.
     Bytes,
     /// A calendar date.
@@ -28,8 +36,7 @@ pub enum SqlType {
     Time,
     /// Milliseconds since the Unix epoch.
     Timestamp,
-    /// A length of time. No format has this type, so it exists only inside a query.
-    #[serde(skip_deserializing)]
+    /// A length of time.
     Interval,
     /// An array, with its element type.
     Array(Box<SqlType>),
@@ -47,8 +54,11 @@ impl SqlType {
             Self::Integer => "INTEGER",
             Self::Bigint => "BIGINT",
             Self::Double => "DOUBLE",
-            Self::Decimal(..) => "DECIMAL",
+            Self::Decimal(..) | Self::Numeric => "DECIMAL",
             Self::String => "STRING",
+            Self::Uuid => "UUID",
+            Self::Json => "JSON",
+            Self::Jsonb => "JSONB",
             Self::Bytes => "BYTES",
             Self::Date => "DATE",
             Self::Time => "TIME",
@@ -72,7 +82,27 @@ impl SqlType {
 
     /// Returns true for numeric types.
     pub fn is_numeric(&self) -> bool {
-        matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal(..))
+        self.is_decimal() || matches!(self, Self::Integer | Self::Bigint | Self::Double)
+    }
+
+    /// Returns true for decimals with and without a fixed scale.
+    pub fn is_decimal(&self) -> bool {
+        matches!(self, Self::Decimal(..) | Self::Numeric)
+    }
+
+    /// Returns true for `JSON` and `JSONB`.
+    pub fn is_json(&self) -> bool {
+        matches!(self, Self::Json | Self::Jsonb)
+    }
+
+    /// Returns true for the scalar types that ksqlDB lacks, and that are text to its clients.
+    pub fn is_text_in_ksqldb(&self) -> bool {
+        self.is_json() || matches!(self, Self::Interval | Self::Uuid)
+    }
+
+    /// Returns true if equal values can be written differently, as 1.5 and 1.50 are.
+    pub fn has_spellings(&self) -> bool {
+        self.any(&|kind| kind.is_json() || matches!(kind, Self::Numeric | Self::Interval))
     }
 
     /// Returns true for dates, times and timestamps.
@@ -101,17 +131,22 @@ impl SqlType {
         self.any(&|kind| *kind == Self::Interval)
     }
 
-    /// Returns the type in which a client receives the values: intervals become strings.
+    /// Returns the type in which ksqlDB's REST API sends the values.
     #[must_use]
-    pub fn without_intervals(&self) -> Self {
+    pub fn for_ksqldb_clients(&self) -> Self {
+        self.replace(&Self::is_text_in_ksqldb, &Self::String)
+    }
+
+    /// Returns the type with `replacement` for each part that satisfies `condition`.
+    #[must_use]
+    pub fn replace(&self, condition: &dyn Fn(&Self) -> bool, replacement: &Self) -> Self {
+        let part = |kind: &Self| kind.replace(condition, replacement);
         match self {
-            Self::Interval => Self::String,
-            Self::Array(element) => Self::array(element.without_intervals()),
-            Self::Map(key, value) => Self::map(key.without_intervals(), value.without_intervals()),
+            _ if condition(self) => replacement.clone(),
+            Self::Array(element) => Self::array(part(element)),
+            Self::Map(key, value) => Self::map(part(key), part(value)),
             Self::Struct(fields) => {
-                let field =
-                    |(name, kind): &(String, Self)| (name.clone(), kind.without_intervals());
-                Self::Struct(fields.iter().map(field).collect())
+                Self::Struct(fields.iter().map(|(name, kind)| (name.clone(), part(kind))).collect())
             }
             other => other.clone(),
         }

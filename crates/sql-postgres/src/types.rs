@@ -107,14 +107,18 @@ impl WireType {
             SqlType::Integer => Scalar::Int4,
             SqlType::Bigint => Scalar::Int8,
             SqlType::Double => Scalar::Float8,
-            SqlType::Decimal(..) => Scalar::Numeric,
+            SqlType::Decimal(..) | SqlType::Numeric => Scalar::Numeric,
+            SqlType::Uuid => Scalar::Uuid,
+            SqlType::Jsonb => Scalar::Jsonb,
             SqlType::String => Scalar::Text,
             SqlType::Bytes => Scalar::Bytea,
             SqlType::Date => Scalar::Date,
             SqlType::Time => Scalar::Time,
             SqlType::Timestamp => Scalar::Timestamp,
             SqlType::Interval => Scalar::Interval,
-            SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => Scalar::Json,
+            SqlType::Json | SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
+                Scalar::Json
+            }
         };
         Self { base: scalar.base_type(), is_array: false }
     }
@@ -129,15 +133,18 @@ impl WireType {
         Self { is_array: false, ..self }
     }
 
-    /// Returns the type of a parameter's value. A decimal's precision depends on the value.
+    /// Returns the type of a parameter's value. A UUID is a string, which fits a column of either type.
     pub fn to_sql(self) -> SqlType {
         let kind = match self.base.scalar {
             Scalar::Boolean => SqlType::Boolean,
             Scalar::Int2 | Scalar::Int4 => SqlType::Integer,
             Scalar::Int8 => SqlType::Bigint,
             Scalar::Float4 | Scalar::Float8 => SqlType::Double,
-            Scalar::Numeric => SqlType::Decimal(1, 0),
-            Scalar::Text | Scalar::Json | Scalar::Jsonb | Scalar::Uuid => SqlType::String,
+            Scalar::Numeric => SqlType::Numeric,
+            Scalar::Uuid if self.is_array => SqlType::Uuid,
+            Scalar::Text | Scalar::Uuid => SqlType::String,
+            Scalar::Json => SqlType::Json,
+            Scalar::Jsonb => SqlType::Jsonb,
             Scalar::Bytea => SqlType::Bytes,
             Scalar::Date => SqlType::Date,
             Scalar::Time => SqlType::Time,

@@ -54,7 +54,7 @@ impl SqlService {
     pub async fn connect(&self, login: &Login) -> Result<Connection, ApiError> {
         let server = Arc::clone(Box::pin(self.0.server()).await?);
         let session = Session {
-            keeps_intervals: true,
+            keeps_types: true,
             language: Some(Language::Postgresql),
             ..Session::for_login(login.clone())
         };

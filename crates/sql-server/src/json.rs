@@ -25,6 +25,8 @@ pub fn datum(value: &Datum) -> Json {
         | Datum::Time(_)
         | Datum::Timestamp(_)
         | Datum::Interval(_) => text(value.to_string()),
+        Datum::Json(document) => Json::parse_exact(&**document).unwrap_or(Json::Null),
+        Datum::Jsonb(document) => document.to_json(),
         Datum::Bytes(bytes) => text(STANDARD.encode(bytes)),
         Datum::Array(elements) => Json::Array(elements.iter().map(datum).collect()),
         Datum::Map(entries) => {

@@ -194,7 +194,7 @@ pub struct Engine {
     /// The memory that all push queries and one-time queries share.
     pub memory_budget: Arc<MemoryBudget>,
     /// Whether the client of a one-time query accepts intervals, instead of their text.
-    pub keeps_intervals: bool,
+    pub keeps_types: bool,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
@@ -243,7 +243,7 @@ impl Engine {
             compressed_size: None,
             declared_retention_ms: BTreeMap::new(),
             memory_budget: MemoryBudget::unlimited(),
-            keeps_intervals: false,
+            keeps_types: false,
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,

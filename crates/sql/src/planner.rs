@@ -26,8 +26,8 @@ pub struct Planner<'p> {
     pub rules: Rules,
     /// The value of `NOW()`, unless the query is continuous.
     pub statement_time: Option<i64>,
-    /// Whether the result may have intervals. Otherwise, they become strings.
-    pub keeps_intervals: bool,
+    /// Whether the result may have the types that ksqlDB lacks. Otherwise, they become strings.
+    pub keeps_types: bool,
 }
 
 impl Planner<'_> {
@@ -67,7 +67,7 @@ impl Planner<'_> {
     }
 }
 
-/// Rejects an interval as a value of a continuous query, because no format has that type.
+/// Rejects an interval as a value of a ksqlDB query, or of one that an earlier release stored.
 pub(crate) fn check_not_interval(
     kind: Option<&SqlType>,
     text: impl std::fmt::Display,

@@ -14,9 +14,10 @@ use std::sync::Arc;
 
 use crate::catalog::{Source, TopicFormat};
 use crate::error::{Result, refuse};
-use crate::formats::{Format, FormatKind, INFERRED};
+use crate::formats::{Format, FormatKind, INFERRED, INFERRED_EXACTLY};
 use crate::parser::quoted;
 use crate::parser::syntax::SourceKind;
+use crate::rules::Language;
 use crate::schemas::Schemas;
 use crate::types::{Column, Columns};
 use names::{KEY_COLUMN, VALUE_COLUMN};
@@ -89,6 +90,7 @@ impl InferredSource {
         topic: &TopicDescription,
         sample: Sample,
         schemas: &dyn Schemas,
+        language: Language,
     ) -> Result<Self> {
         let (key_format, key_type) = match registry::key(&topic.name, &sample.keys, schemas)? {
             Some(key) => key,
@@ -96,7 +98,7 @@ impl InferredSource {
         };
         let value = match registry::value(&topic.name, &sample.values, schemas)? {
             Some(value) => value,
-            None => sampled_value(sample),
+            None => sampled_value(sample, language),
         };
         let mut columns = vec![Column::key(KEY_COLUMN, key_type)];
         columns.extend(value.columns.into_iter().map(|(name, kind)| Column::value(name, kind)));
@@ -132,11 +134,11 @@ impl InferredSource {
 }
 
 /// Returns the layout of values that have no schema in the registry.
-fn sampled_value(sample: Sample) -> ValueLayout {
+fn sampled_value(sample: Sample, language: Language) -> ValueLayout {
     let count = sample.values.count;
     let plain_type = sample.values.plain_type();
     let records = format!("{count} sampled record{}", if count == 1 { "" } else { "s" });
-    let columns = sample.into_json_columns();
+    let mut columns = sample.into_json_columns();
     if columns.is_empty() {
         return ValueLayout {
             format: FormatKind::Kafka.into(),
@@ -146,7 +148,14 @@ fn sampled_value(sample: Sample) -> ValueLayout {
         };
     }
     let mut format = Format::from(FormatKind::Json);
-    format.properties.insert(INFERRED.to_owned(), "true".to_owned());
+    let inference = if language == Language::Ksqldb {
+        // That language has no JSON type, and reads a value that does not fit as NULL.
+        columns.iter_mut().for_each(|(_, kind)| *kind = kind.for_ksqldb_clients());
+        "true"
+    } else {
+        INFERRED_EXACTLY
+    };
+    format.properties.insert(INFERRED.to_owned(), inference.to_owned());
     ValueLayout { format, columns, is_unwrapped: false, origin: format!("JSON, {records}") }
 }
 

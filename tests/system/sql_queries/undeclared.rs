@@ -144,11 +144,11 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
         r#"{"n":2,"x":2.5,"tags":[],"user":{"name":"ann"},"mixed":"one"}"#,
     ];
     topic_with(&sql, "typed", typed).await;
-    let columns = "ROWKEY STRING KEY, N BIGINT, X DOUBLE, AT STRING, OK BOOLEAN, TAGS ARRAY<STRING>, \
-                   USER STRUCT<ID BIGINT, NAME STRING>, MIXED STRING, NONE STRING";
+    let columns = "ROWKEY STRING KEY, N BIGINT, X DECIMAL, AT STRING, OK BOOLEAN, TAGS ARRAY<STRING>, \
+                   USER STRUCT<ID BIGINT, NAME STRING>, MIXED JSONB, NONE JSONB";
     let rows = json!([
-        [null, 1, 1.0, "2026-03-02", true, ["a"], { "ID": 7, "NAME": null }, "1", null],
-        [null, 2, 2.5, null, null, [], { "ID": null, "NAME": "ann" }, "one", null],
+        [null, 1, 1, "2026-03-02", true, ["a"], { "ID": 7, "NAME": null }, "1", null],
+        [null, 2, 2.5, null, null, [], { "ID": null, "NAME": "ann" }, "\"one\"", null],
     ]);
     check(&sql, "typed", columns, rows).await;
 
@@ -168,7 +168,9 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
 async fn array_in_a_field_of_mixed_types_stays_json() {
     let sql = SqlNode::start().await;
     topic_with(&sql, "mixed", [r#"{"a":["x, y",null]}"#, r#"{"a":"z"}"#]).await;
-    assert_eq!(answer(&sql, "SELECT a FROM mixed;").await, json!([[r#"["x, y",null]"#], ["z"]]));
+    assert_eq!(answer(&sql, "SELECT a->>0 FROM mixed;").await, json!([["x, y"], [null]]));
+    let push = "SELECT LCASE(a) FROM mixed EMIT CHANGES LIMIT 2;";
+    assert_eq!(answer(&sql, push).await, json!([[r#"["x, y",null]"#], ["z"]]));
 }
 
 #[tokio::test]
@@ -207,12 +209,14 @@ async fn both_ends_of_each_partition_are_sampled_and_the_rest_is_reported() {
     delivery.expect("the record is queued").await.expect("the write succeeds");
     producer.abort_transaction().await.expect("the abort succeeds");
 
-    let (rows, errors) = sql.prompt("SELECT COUNT(*) AS records, SUM(n) AS n FROM events;");
-    assert_eq!(rows, "RECORDS,N\n1001,998\n");
+    let error = sql.rows("SELECT SUM(n) FROM events;").await.expect_err("1.5 is no BIGINT");
+    let advice = "The value 1.5 of events.n does not fit the inferred type BIGINT. \
+                  Declare the column as NUMERIC";
+    assert!(error.contains(advice), "{error}");
+    let (rows, errors) = sql.prompt("SELECT COUNT(*) AS records, SUM(other) AS n FROM events;");
+    assert_eq!(rows, "RECORDS,N\n1001,1\n");
     for expected in [
         "ROWKEY STRING, N BIGINT, OLDEST BIGINT, NEWEST BIGINT, OTHER BIGINT.",
-        "2 values could not be computed",
-        "The value 1.5 of events.n does not fit the inferred type BIGINT",
         "lack the field events.rare.",
     ] {
         assert!(errors.contains(expected), "{errors}");
@@ -279,6 +283,30 @@ async fn columns_come_from_the_registry() {
     let id = register("json_sr-value", "JSON", schema).await;
     topic_with(&sql, "json_sr", [framed(id, br#"{"n":7}"#)]).await;
     check(&sql, "json_sr", "ROWKEY STRING KEY, N BIGINT", json!([[null, 7]])).await;
+}
+
+#[tokio::test]
+async fn view_fails_when_a_later_schema_lacks_its_column() {
+    let sql = SqlNode::start().await;
+    let register = async |field: &str| {
+        let fields = format!(r#"[{{"name":"{field}","type":"int","default":0}}]"#);
+        let schema = format!(r#"{{"type":"record","name":"R","fields":{fields}}}"#);
+        sql.register("sales-value", "AVRO", &schema).await.expect(field)
+    };
+    topic_with(&sql, "sales", [framed(register("total").await, &[14])]).await;
+    let views = "CREATE MATERIALIZED VIEW revenue AS SELECT SUM(total) AS total FROM sales;
+                 CREATE MATERIALIZED VIEW sold AS SELECT COUNT(*) AS n FROM sales;";
+    sql.execute(views).await.expect(views);
+    assert_eq!(answer(&sql, "SELECT * FROM revenue;").await, json!([[7]]));
+
+    let renamed = record("sales", 0, START_MS, "", framed(register("amount").await, &[2]));
+    sql.produce(vec![renamed]).await.expect("the write succeeds");
+    let failure = async || Ok(sql.rows("SELECT * FROM revenue;").await.err());
+    let error = until("the view has failed", failure).await.expect("an error");
+    assert!(error.contains("no field for the column TOTAL"), "{error}");
+    let has_both =
+        async || Ok((answer(&sql, "SELECT * FROM sold;").await == json!([[2]])).then_some(()));
+    until("the other view counts both records", has_both).await.expect("a count");
 }
 
 #[tokio::test]

@@ -6,3 +6,4 @@ mod generated;
 mod lifecycle;
 mod monitoring;
 mod platform;
+mod types;

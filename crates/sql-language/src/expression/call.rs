@@ -6,29 +6,72 @@ use super::{Call, Compiler, Form, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::growth::growth;
-use crate::functions::{CallResult, check_constant, clock_value, postgresql};
-use crate::parser::syntax::{CONCATENATION, Expr};
+use crate::functions::{CallResult, ResolvedFunction, check_constant, clock_value, postgresql};
+use crate::parser::syntax::{CONCATENATION, Expr, TYPE_LIMIT};
 use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::text_form;
 use crate::types::SqlType;
 
+/// ksqlDB's functions that read JSON from a string. They also accept `JSON` and `JSONB`.
+const JSON_TEXT_FUNCTIONS: [&str; 7] = [
+    "EXTRACTJSONFIELD",
+    "IS_JSON_STRING",
+    "JSON_ARRAY_CONTAINS",
+    "JSON_CONCAT",
+    "JSON_ITEMS",
+    "JSON_KEYS",
+    "JSON_RECORDS",
+];
+
 impl Compiler<'_> {
     pub(super) fn call(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
-        let mut typed: Vec<_> = arguments
+        let typed: Vec<_> = arguments
             .iter()
             .map(|argument| self.compile_expression(argument))
             .collect::<Result<_>>()?;
         if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
             refuse!("Function {name} cannot be used here.");
         }
+        if let Some(member) = self.struct_member(name, arguments, &typed)? {
+            return Ok(member);
+        }
+        match &typed[..] {
+            [value] if name == "NUMERIC" && self.rules == Rules::Postgresql => {
+                // An exact type with a fixed scale keeps it.
+                let digits = value.kind.as_ref().and_then(SqlType::precision_and_scale);
+                let kind = digits.map_or(SqlType::Numeric, |(p, s)| SqlType::Decimal(p, s));
+                self.check_cast(value, &kind)?;
+                self.convert_other(value.clone(), &kind)
+            }
+            [value, _] if name == TYPE_LIMIT && self.rules != Rules::Postgresql => {
+                Ok(value.clone())
+            }
+            _ => self.typed_call(name, arguments, typed),
+        }
+    }
+
+    /// Compiles a call whose arguments are already compiled.
+    pub(super) fn typed_call(
+        &self,
+        name: &str,
+        arguments: &[Expr],
+        mut typed: Vec<TypedExpr>,
+    ) -> Result<TypedExpr> {
+        if JSON_TEXT_FUNCTIONS.contains(&name) {
+            let as_text = |argument: TypedExpr| match &argument.kind {
+                Some(kind) if kind.is_json() => self.convert(argument, SqlType::String),
+                _ => Ok(argument),
+            };
+            typed = typed.into_iter().map(as_text).collect::<Result<_>>()?;
+        }
         if matches!(name, "CONCAT" | "CONCAT_WS") && self.rules == Rules::Postgresql {
             typed = typed.into_iter().map(|argument| self.as_text(argument)).collect();
         } else if matches!(name, "CONCAT" | CONCATENATION) && self.is_standard() {
-            typed = self.as_strings(typed)?;
+            typed = self.as_strings(arguments, typed)?;
         }
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
-        let function = self.functions.resolve(name, &kinds, self.rules)?;
+        let function = self.resolve(name, arguments, &kinds)?;
         if let Some(value) = self.statement_time.and_then(|now| clock_value(name, now)) {
             return Ok(TypedExpr::literal(function.result, value));
         }
@@ -53,8 +96,9 @@ impl Compiler<'_> {
         if self.is_standard() {
             self.check_constants(name, &constants, &kinds)?;
         }
-        if is_postgresql
-            && let Some(kind) = postgresql::rounded_type(name, function.result.as_ref(), &constants)
+        if function.result == Some(SqlType::Numeric)
+            && is_postgresql
+            && let Some(kind) = postgresql::fixed_type(name, &constants, &kinds)
         {
             return self.convert(self.finish_call(call, function.result), kind);
         }
@@ -62,6 +106,35 @@ impl Compiler<'_> {
             return Ok(coalesce(call, function.result));
         }
         Ok(self.finish_call(call, function.result))
+    }
+
+    /// Chooses an overload. In PostgreSQL's language, a string literal also fits any other type.
+    fn resolve(
+        &self,
+        name: &str,
+        arguments: &[Expr],
+        kinds: &[Option<SqlType>],
+    ) -> Result<ResolvedFunction> {
+        let as_strings = || self.functions.resolve(name, kinds, self.rules);
+        if self.rules != Rules::Postgresql || !arguments.iter().any(is_string_literal) {
+            return as_strings();
+        }
+        let untyped_from = |first: usize| {
+            let is_untyped = |index: usize| index >= first && is_string_literal(&arguments[index]);
+            let kind = |index: usize| kinds[index].clone().filter(|_| !is_untyped(index));
+            let kinds: Vec<_> = (0..kinds.len()).map(kind).collect();
+            let function = self.functions.resolve(name, &kinds, self.rules).ok()?;
+            let has_type = |index: usize| !is_untyped(index) || function.arguments[index].is_some();
+            (0..kinds.len()).all(has_type).then_some(function)
+        };
+        // In `'a' = ANY ('{a,b}')`, only the first literal can give the other a type.
+        let as_untyped = || untyped_from(0).or_else(|| untyped_from(1));
+        // `array || 'text'` reads an array.
+        let has_array = kinds.iter().any(|kind| matches!(kind, Some(SqlType::Array(_))));
+        match (name == CONCATENATION && has_array).then(as_untyped).flatten() {
+            Some(function) => Ok(function),
+            None => as_strings().or_else(|error| as_untyped().ok_or(error)),
+        }
     }
 
     /// Rejects a constant pattern, time zone or unit that would fail for every row.
@@ -120,14 +193,25 @@ impl Compiler<'_> {
         self.strict_call(SqlType::String, vec![argument], text)
     }
 
-    /// Converts the operands of `||` to strings, unless one of them is `BYTES` or is nested.
-    fn as_strings(&self, operands: Vec<TypedExpr>) -> Result<Vec<TypedExpr>> {
+    /// Converts the operands of `||` to strings, unless one of them is `BYTES` or is nested, or
+    /// both can be `JSONB`.
+    fn as_strings(&self, expressions: &[Expr], operands: Vec<TypedExpr>) -> Result<Vec<TypedExpr>> {
         let mut kinds = operands.iter().filter_map(|operand| operand.kind.as_ref());
-        if kinds.any(|kind| kind.is_nested() || *kind == SqlType::Bytes) {
+        let is_jsonb = |operand: &TypedExpr| operand.kind == Some(SqlType::Jsonb);
+        let can_be_jsonb = |(operand, expression): (&TypedExpr, &Expr)| {
+            is_jsonb(operand) || operand.kind.is_none() || is_string_literal(expression)
+        };
+        let are_documents =
+            operands.iter().any(is_jsonb) && operands.iter().zip(expressions).all(can_be_jsonb);
+        if are_documents || kinds.any(|kind| kind.is_nested() || *kind == SqlType::Bytes) {
             return Ok(operands);
         }
         operands.into_iter().map(|operand| self.convert_other(operand, &SqlType::String)).collect()
     }
+}
+
+fn is_string_literal(expression: &Expr) -> bool {
+    matches!(expression, Expr::Literal(Datum::String(_)))
 }
 
 /// Builds a `COALESCE` that reports no errors from the arguments that it does not need.

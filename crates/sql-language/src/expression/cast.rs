@@ -21,7 +21,10 @@ pub fn is_supported(from: &SqlType, to: &SqlType, rules: Rules) -> bool {
     match (from, to) {
         _ if from == to => true,
         (_, String) => *from != Bytes || rules == Rules::Postgresql,
-        (String, to) => !to.is_nested() && *to != Bytes,
+        (String, Array(element)) => rules == Rules::Postgresql && is_supported(from, element),
+        (String, to) => !to.is_nested() && (*to != Bytes || rules == Rules::Postgresql),
+        (SqlType::Jsonb, to) => to.is_json() || to.is_numeric() || *to == Boolean,
+        (SqlType::Json, to) => to.is_json(),
         (Timestamp, Date | Time) | (Date, Timestamp) => true,
         (Boolean, SqlType::Integer) | (SqlType::Integer, Boolean) => rules.is_standard(),
         (Boolean, _) | (_, Boolean) => false,
@@ -61,7 +64,10 @@ pub fn convert_by(value: &Datum, to: &SqlType, rules: Rules) -> CallResult {
     if value.is_null() {
         return Ok(Datum::Null);
     }
-    if rules == Rules::Postgresql
+    // The types that ksqlDB lacks have PostgreSQL's casts under all rules.
+    let has_own_type = matches!(value, Datum::Json(_) | Datum::Jsonb(_))
+        || matches!(to, SqlType::Numeric | SqlType::Uuid | SqlType::Json | SqlType::Jsonb);
+    if (rules == Rules::Postgresql || has_own_type)
         && let Some(converted) = postgresql_cast::convert(value, to)
     {
         return converted;

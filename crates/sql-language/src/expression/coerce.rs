@@ -9,7 +9,7 @@ use super::cast::{convert, convert_by, parse_boolean};
 use super::{Compiler, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
-use crate::functions::signature::{widens, wider};
+use crate::functions::signature::{self, widens};
 use crate::parser::syntax::Expr;
 use crate::rules::Rules;
 use crate::stack::ensure_stack;
@@ -89,7 +89,9 @@ impl Compiler<'_> {
             return Ok(Some(common));
         }
         let is_text = common == SqlType::String || kind == SqlType::String;
-        if let Some(wider) = common_type(&common, &kind).filter(|_| !is_text || common == kind) {
+        if let Some(wider) =
+            common_type(&common, &kind, self.rules).filter(|_| !is_text || common == kind)
+        {
             return Ok(Some(wider));
         }
         Err(no_common_type(&common, &kind, item))
@@ -145,6 +147,7 @@ impl Compiler<'_> {
                 parts
             }
             (Expr::Literal(value), _) => {
+                let value = &self.literal_value(value);
                 let value = coerce_literal(value, kind, self.rules)?;
                 return Ok(TypedExpr::literal(Some(kind.clone()), value));
             }
@@ -185,7 +188,10 @@ fn coerce_literal(value: &Datum, kind: &SqlType, rules: Rules) -> Result<Datum> 
             parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
         }
         (Datum::String(_), _) => convert(value, kind).map_err(|_| invalid()),
-        _ => convert(value, kind).map_err(Error::new),
+        _ => {
+            convert_by(value, kind, if rules == Rules::Postgresql { rules } else { Rules::Ksqldb })
+                .map_err(Error::new)
+        }
     }
 }
 
@@ -214,7 +220,7 @@ fn text_type(text: &str, common: &SqlType, rules: Rules) -> Result<SqlType> {
         Ok(_) => SqlType::Bigint,
         Err(_) => decimal_type(&number),
     };
-    common_type(common, &kind).ok_or_else(invalid)
+    common_type(common, &kind, rules).ok_or_else(invalid)
 }
 
 /// Returns the smallest decimal type that holds a decimal literal.
@@ -225,7 +231,8 @@ pub(super) fn decimal_type(number: &Decimal) -> SqlType {
 }
 
 /// Returns a type that can hold values of both types.
-fn common_type(left: &SqlType, right: &SqlType) -> Option<SqlType> {
+fn common_type(left: &SqlType, right: &SqlType, rules: Rules) -> Option<SqlType> {
+    let common_type = |left: &SqlType, right: &SqlType| common_type(left, right, rules);
     match (left, right) {
         (SqlType::Array(a), SqlType::Array(b)) => common_type(a, b).map(SqlType::array),
         (SqlType::Map(a, b), SqlType::Map(c, d)) => {
@@ -241,7 +248,9 @@ fn common_type(left: &SqlType, right: &SqlType) -> Option<SqlType> {
             }
             Some(SqlType::Struct(fields))
         }
-        _ if left == right || left.is_numeric() && right.is_numeric() => wider(left, right),
+        _ if left == right || left.is_numeric() && right.is_numeric() => {
+            signature::common_type(left, right, rules)
+        }
         _ => widens(right, left).then(|| left.clone()),
     }
 }

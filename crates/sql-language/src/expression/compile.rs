@@ -8,6 +8,7 @@ use super::{Call, Compiler, Form, TypedExpr, cast};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
+use crate::numeric;
 use crate::parser::Names;
 use crate::parser::syntax::Expr;
 use crate::rules::Rules;
@@ -31,6 +32,8 @@ fn literal_type(value: &Datum) -> Option<SqlType> {
         Datum::Time(_) => SqlType::Time,
         Datum::Timestamp(_) => SqlType::Timestamp,
         Datum::Interval(_) => SqlType::Interval,
+        Datum::Json(_) => SqlType::Json,
+        Datum::Jsonb(_) => SqlType::Jsonb,
         Datum::Null | Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => return None,
     })
 }
@@ -61,15 +64,13 @@ impl Compiler<'_> {
             Expr::Placeholder(placeholder) => {
                 Ok(TypedExpr::literal(placeholder.kind().cloned(), Datum::Null))
             }
-            // A literal alone does not show the types of its elements.
-            Expr::Cast(inner, kind)
-                if let Expr::Literal(
-                    value @ (Datum::Array(_) | Datum::Map(_) | Datum::Struct(_)),
-                ) = &**inner =>
-            {
+            Expr::Cast(_, kind) if let Some(value) = expression.as_typed_constant() => {
                 Ok(TypedExpr::literal(Some(kind.clone()), value.clone()))
             }
-            Expr::Literal(value) => Ok(TypedExpr::literal(literal_type(value), value.clone())),
+            Expr::Literal(value) => {
+                let value = self.literal_value(value);
+                Ok(TypedExpr::literal(literal_type(&value), value))
+            }
             Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
             Expr::Column(_, name, _) => {
                 let Some(index) = self.columns.iter().position(|(column, _)| column == name) else {
@@ -92,7 +93,7 @@ impl Compiler<'_> {
                     Ok(scope.variables.get(index).cloned().unwrap_or_default())
                 }))
             }
-            Expr::Field(inner, name) => self.field(inner, name),
+            Expr::Field(inner, name) => Self::field(self.compile_expression(inner)?, inner, name),
             Expr::Subscript(inner, index) => self.subscript(inner, index),
             Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
                 Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
@@ -110,6 +111,16 @@ impl Compiler<'_> {
             Expr::Plus(inner) => self.compile_expression(inner),
             Expr::Interval(length, _) => {
                 Ok(TypedExpr::literal(Some(SqlType::Interval), Datum::Interval(*length)))
+            }
+            Expr::Arithmetic(..)
+                if self.rules == Rules::Postgresql
+                    && let Some(concatenation) = expression.with_concatenation_last() =>
+            {
+                // The compiled items are known by their addresses.
+                let items = std::mem::take(&mut self.items);
+                let typed = self.compile_expression(&concatenation);
+                self.items = items;
+                typed
             }
             Expr::Arithmetic(operator, left, right) => {
                 self.arithmetic(expression, *operator, left, right)
@@ -145,11 +156,7 @@ impl Compiler<'_> {
             }
             Expr::Cast(inner, kind) => {
                 let inner = self.compile_expression(inner)?;
-                if let Some(from) =
-                    inner.kind.as_ref().filter(|from| !cast::is_supported(from, kind, self.rules))
-                {
-                    refuse!(FeatureNotSupported, "Cast of {from} to {kind} is not supported");
-                }
+                self.check_cast(&inner, kind)?;
                 let converted = self.convert(inner, kind.clone())?;
                 Ok(self.null_on_error(self.memory_limit.apply_to(converted)))
             }
@@ -159,8 +166,35 @@ impl Compiler<'_> {
         }
     }
 
-    fn field(&mut self, inner: &Expr, name: &str) -> Result<TypedExpr> {
-        let typed = self.compile_expression(inner)?;
+    /// Returns the value of a literal. One with an exponent is exact in PostgreSQL's language.
+    pub(super) fn literal_value(&self, value: &Datum) -> Datum {
+        match value {
+            Datum::Double(number) if self.rules == Rules::Postgresql => {
+                numeric::shortest(*number).map_or_else(|| value.clone(), Datum::Decimal)
+            }
+            other => other.clone(),
+        }
+    }
+
+    pub(super) fn check_cast(&self, value: &TypedExpr, kind: &SqlType) -> Result<()> {
+        match &value.kind {
+            Some(from) if !cast::is_supported(from, kind, self.rules) => {
+                refuse!(FeatureNotSupported, "Cast of {from} to {kind} is not supported")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Compiles the access to a field of `inner`, which is already compiled.
+    pub(super) fn field(typed: TypedExpr, inner: &Expr, name: &str) -> Result<TypedExpr> {
+        if let Some(kind) = typed.kind.as_ref().filter(|kind| kind.is_json()) {
+            let name = name.to_lowercase();
+            refuse!(
+                UndefinedFunction,
+                "{inner} is of type {kind}. Write ->'{name}' for a key, or ->({name}) for the key \
+                 in a column."
+            );
+        }
         let Some(SqlType::Struct(fields)) = &typed.kind else {
             refuse!(
                 "Expected STRUCT type, got: {}",
@@ -235,6 +269,7 @@ impl Compiler<'_> {
                         .unwrap_or_default())
                 }))
             }
+            Some(SqlType::Jsonb) => self.jsonb_subscript(typed, index),
             Some(SqlType::Map(key, value)) => {
                 let key = (**key).clone();
                 let value = (**value).clone();

@@ -9,6 +9,7 @@ use super::{Compiler, Form, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::{Comparison, Expr};
+use crate::rules::Rules;
 use crate::time;
 use crate::types::SqlType;
 
@@ -98,6 +99,18 @@ impl Compiler<'_> {
                 if self.is_standard()
                     && (kind.is_numeric()
                         || matches!(kind, SqlType::Boolean | SqlType::Interval)) =>
+            {
+                super::coerce::adapted_literal(text, kind, self.rules)
+            }
+            (Some(_), Some(SqlType::String), Some(SqlType::Date))
+                if self.rules == Rules::Postgresql =>
+            {
+                self.convert(operand, SqlType::Date)
+            }
+            (Some(text), Some(SqlType::String), Some(kind))
+                if matches!(kind, SqlType::Uuid | SqlType::Jsonb)
+                    || self.rules == Rules::Postgresql
+                        && matches!(kind, SqlType::Array(_) | SqlType::Bytes) =>
             {
                 super::coerce::adapted_literal(text, kind, self.rules)
             }

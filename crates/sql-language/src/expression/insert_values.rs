@@ -97,6 +97,8 @@ impl Compiler<'_> {
                 }
                 Some(Datum::Struct(fitted.into()))
             }
+            // Such a literal may be negative zero, which a decimal is not.
+            (Expr::Literal(value @ Datum::Double(_)), SqlType::Double) => Some(value.clone()),
             _ => widen(self.evaluate_constant(item)?, kind),
         })
     }
@@ -139,7 +141,13 @@ fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
                     matches!(value, Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_))
                         && value.as_f64().is_some_and(f64::is_finite)
                 }
-                SqlType::Timestamp | SqlType::Time | SqlType::Date | SqlType::Bytes => {
+                SqlType::Numeric => {
+                    matches!(value, Datum::Integer(_) | Datum::Bigint(_) | Datum::Double(_))
+                }
+                _ if kind.is_json() => {
+                    matches!(value, Datum::String(_) | Datum::Json(_) | Datum::Jsonb(_))
+                }
+                _ if kind.is_temporal() || kind.is_text_in_ksqldb() || *kind == SqlType::Bytes => {
                     matches!(value, Datum::String(_))
                 }
                 _ => false,

@@ -9,6 +9,7 @@ mod constructors;
 mod dialect;
 mod form;
 mod insert_values;
+mod json;
 mod lambda;
 mod like;
 pub mod memory;

@@ -9,11 +9,14 @@ use super::{Compiler, Form, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::CallResult;
+use crate::numeric::{self, DIVISION_BY_ZERO};
 use crate::parser::syntax::{Arithmetic, Comparison, Expr};
 use crate::rules::Rules;
 use crate::types::SqlType;
 
 const NULL_OPERAND: &str = "an operand is null";
+/// A result with more digits is a `NUMERIC` in PostgreSQL's language.
+const FIXED_PRECISION_MAX: u32 = 900;
 
 pub(super) fn type_name(kind: Option<&SqlType>) -> &'static str {
     kind.map_or("NULL", SqlType::base_type_name)
@@ -25,7 +28,12 @@ fn name_or_null(kind: &Option<SqlType>) -> String {
 
 /// Returns the result type of an arithmetic operation, or `None` if the operand types are not
 /// supported.
-fn arithmetic_type(operator: Arithmetic, left: &SqlType, right: &SqlType) -> Option<SqlType> {
+fn arithmetic_type(
+    operator: Arithmetic,
+    left: &SqlType,
+    right: &SqlType,
+    rules: Rules,
+) -> Option<SqlType> {
     if operator == Arithmetic::Add && *left == SqlType::String && *right == SqlType::String {
         return Some(SqlType::String);
     }
@@ -35,12 +43,15 @@ fn arithmetic_type(operator: Arithmetic, left: &SqlType, right: &SqlType) -> Opt
     if *left == SqlType::Double || *right == SqlType::Double {
         return Some(SqlType::Double);
     }
-    if !matches!(left, SqlType::Decimal(..)) && !matches!(right, SqlType::Decimal(..)) {
+    if !left.is_decimal() && !right.is_decimal() {
         let is_wide = *left == SqlType::Bigint || *right == SqlType::Bigint;
         return Some(if is_wide { SqlType::Bigint } else { SqlType::Integer });
     }
-    let (p1, s1) = left.precision_and_scale()?;
-    let (p2, s2) = right.precision_and_scale()?;
+    let (Some((p1, s1)), Some((p2, s2))) =
+        (left.precision_and_scale(), right.precision_and_scale())
+    else {
+        return Some(SqlType::Numeric);
+    };
     let scale = s1.max(s2);
     let (precision, scale) = match operator {
         Arithmetic::Add | Arithmetic::Subtract => (scale + (p1 - s1).max(p2 - s2) + 1, scale),
@@ -51,7 +62,13 @@ fn arithmetic_type(operator: Arithmetic, left: &SqlType, right: &SqlType) -> Opt
         }
         Arithmetic::Modulo => ((p1 - s1).min(p2 - s2) + scale, scale),
     };
-    Some(SqlType::Decimal(precision, scale))
+    // The other operators give PostgreSQL's scale.
+    let is_unconstrained = operator == Arithmetic::Divide || precision > FIXED_PRECISION_MAX;
+    Some(if is_unconstrained && rules == Rules::Postgresql {
+        SqlType::Numeric
+    } else {
+        SqlType::Decimal(precision, scale)
+    })
 }
 
 impl Compiler<'_> {
@@ -64,7 +81,12 @@ impl Compiler<'_> {
         right: &Expr,
     ) -> Result<TypedExpr> {
         let left = self.compile_expression(left)?;
-        let mut right = self.compile_expression(right)?;
+        let right = self.compile_expression(right)?;
+        if operator == Arithmetic::Subtract && left.kind == Some(SqlType::Jsonb) {
+            return self.typed_call("-", &[], vec![left, right]);
+        }
+        let left = self.as_number(left, &right)?;
+        let mut right = self.as_number(right, &left)?;
         if let Some(typed) = self.temporal_arithmetic(operator, &left, &right)? {
             return Ok(typed);
         }
@@ -78,7 +100,7 @@ impl Compiler<'_> {
                 name_or_null(&right.kind)
             );
         };
-        let Some(kind) = arithmetic_type(operator, a, b) else {
+        let Some(kind) = arithmetic_type(operator, a, b, self.rules) else {
             refuse!(
                 "Error processing expression: {expression}. Unsupported arithmetic types. {} {}",
                 a.base_type_name(),
@@ -86,7 +108,7 @@ impl Compiler<'_> {
             );
         };
         let divides = matches!(operator, Arithmetic::Divide | Arithmetic::Modulo);
-        if divides && kind == SqlType::Double && self.is_standard() {
+        if divides && kind == SqlType::Double && self.rules == Rules::Standard {
             right = self.strict_call(b.clone(), vec![right.clone()], |values| match &values[0] {
                 zero if zero.as_f64() == Some(0.0) => Err("Division by zero".to_owned()),
                 divisor => Ok(divisor.clone()),
@@ -97,13 +119,39 @@ impl Compiler<'_> {
         let right = self.operand(right, NULL_OPERAND);
         let result = kind.clone();
         let form = Form::Arithmetic(operator, left.clone(), right.clone());
+        let allows_overflow = kind == SqlType::Double && self.rules != Rules::Postgresql;
+        let unchecked = move |a: &Datum, b: &Datum| match (a.as_f64(), b.as_f64()) {
+            (Some(a), Some(b)) => Ok(Datum::Double(calculate_double(operator, a, b))),
+            _ => Ok(Datum::Null),
+        };
         let eval = move |scope: Scope<'_>| {
             left.with_value(scope, |a| {
-                right.with_value(scope, |b| calculate(operator, a, b, &result))?
+                right.with_value(scope, |b| {
+                    if allows_overflow {
+                        unchecked(a, b)
+                    } else {
+                        calculate(operator, a, b, &result)
+                    }
+                })?
             })?
         };
         let typed = self.memory_limit.apply_to(TypedExpr::with_form(kind, form, eval));
         Ok(self.fallible(typed, is_constant))
+    }
+
+    /// Reads a string literal as a number if the other operand is one, as PostgreSQL does.
+    fn as_number(&self, operand: TypedExpr, other: &TypedExpr) -> Result<TypedExpr> {
+        match (operand.as_literal(), &other.kind) {
+            (Some(Datum::String(_)), Some(kind))
+                if kind.is_numeric() && self.rules == Rules::Postgresql =>
+            {
+                self.convert(
+                    operand,
+                    if kind.is_decimal() { SqlType::Numeric } else { kind.clone() },
+                )
+            }
+            _ => Ok(operand),
+        }
     }
 
     pub(super) fn negation(&mut self, expression: &Expr, inner: &Expr) -> Result<TypedExpr> {
@@ -136,7 +184,8 @@ impl Compiler<'_> {
     }
 }
 
-/// Computes the result of an arithmetic operation, which has the type `kind`.
+/// Computes the result of an arithmetic operation, which has the type `kind`. For doubles, it has
+/// the errors of PostgreSQL's language, which the other rules do not raise.
 pub fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> CallResult {
     if a.is_null() || b.is_null() {
         return Ok(Datum::Null);
@@ -150,7 +199,20 @@ pub fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> 
         SqlType::Double => {
             let a = a.as_f64().unwrap_or(f64::NAN);
             let b = b.as_f64().unwrap_or(f64::NAN);
-            Ok(Datum::Double(calculate_double(operator, a, b)))
+            checked_double(operator, a, b).map(Datum::Double).map_err(str::to_owned)
+        }
+        SqlType::Numeric => {
+            let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
+                return Err("an operand is not a number".to_owned());
+            };
+            let result = match operator {
+                Arithmetic::Add => numeric::checked(a.plus(&b)),
+                Arithmetic::Subtract => numeric::checked(a.minus(&b)),
+                Arithmetic::Multiply => numeric::multiply(&a, &b),
+                Arithmetic::Divide => numeric::divide(&a, &b),
+                Arithmetic::Modulo => numeric::checked(a.remainder(&b).ok_or(DIVISION_BY_ZERO)?),
+            };
+            result.map(Datum::Decimal)
         }
         SqlType::Decimal(precision, scale) => {
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
@@ -173,8 +235,34 @@ pub fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> 
     }
 }
 
+/// Fails on division by zero, if finite operands give an infinite result, and if a product or a
+/// quotient is lost in zero.
 #[inline]
-pub fn calculate_double(operator: Arithmetic, a: f64, b: f64) -> f64 {
+pub fn checked_double(
+    operator: Arithmetic,
+    a: f64,
+    b: f64,
+) -> std::result::Result<f64, &'static str> {
+    let result = calculate_double(operator, a, b);
+    let scales = matches!(operator, Arithmetic::Multiply | Arithmetic::Divide);
+    if result.is_normal() {
+        Ok(result)
+    } else if b == 0.0 && !a.is_nan() && matches!(operator, Arithmetic::Divide | Arithmetic::Modulo)
+    {
+        Err(DIVISION_BY_ZERO)
+    } else if !a.is_finite() || !b.is_finite() {
+        Ok(result)
+    } else if result.is_infinite() {
+        Err("Value out of range: overflow")
+    } else if scales && result == 0.0 && a != 0.0 && b != 0.0 {
+        Err("Value out of range: underflow")
+    } else {
+        Ok(result)
+    }
+}
+
+#[inline]
+fn calculate_double(operator: Arithmetic, a: f64, b: f64) -> f64 {
     match operator {
         Arithmetic::Add => a + b,
         Arithmetic::Subtract => a - b,
@@ -216,6 +304,11 @@ pub(super) fn is_comparable(
     );
     match (left, right) {
         (SqlType::Boolean, SqlType::Boolean) => is_equality || rules.is_standard(),
+        (SqlType::Json, _) => false,
+        (SqlType::Array(left), SqlType::Array(right)) if rules == Rules::Postgresql => {
+            let are_alike = left == right || left.is_numeric() && right.is_numeric();
+            are_alike && is_comparable(operator, left, right, rules)
+        }
         (SqlType::Array(_), SqlType::Array(_))
         | (SqlType::Map(..), SqlType::Map(..))
         | (SqlType::Struct(_), SqlType::Struct(_)) => is_equality && left == right,
@@ -228,6 +321,15 @@ pub(super) fn is_comparable(
 /// Compares two values. Under ksqlDB's rules, NaN has no order. Under the standard rules, it equals
 /// itself and exceeds every other number.
 fn compare_values(a: &Datum, b: &Datum, rules: Rules) -> Option<Ordering> {
+    if let (Datum::Array(a), Datum::Array(b), Rules::Postgresql) = (a, b, rules) {
+        // NULL equals itself here, and exceeds every other element.
+        let mut orderings = a.iter().zip(b.iter()).map(|pair| match pair {
+            (Datum::Null, _) | (_, Datum::Null) => Some(pair.0.is_null().cmp(&pair.1.is_null())),
+            (a, b) => compare_values(a, b, rules),
+        });
+        let difference = orderings.find(|ordering| *ordering != Some(Ordering::Equal));
+        return difference.unwrap_or_else(|| Some(a.len().cmp(&b.len())));
+    }
     if !matches!(a, Datum::Double(_)) && !matches!(b, Datum::Double(_)) {
         return Some(rules.collation().compare(a, b));
     }

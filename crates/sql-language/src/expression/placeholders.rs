@@ -84,7 +84,7 @@ impl Compiler<'_> {
             return Ok(());
         }
         if name == "NUMERIC" {
-            infer(&arguments[0], &SqlType::Decimal(1, 0));
+            infer(&arguments[0], &SqlType::Numeric);
             return Ok(());
         }
         let mut kinds = Vec::new();

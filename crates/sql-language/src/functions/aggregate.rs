@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use super::postgresql::Statistic;
+pub use super::ranking::{Measure, Position, Ranking};
 use super::signature::{ParamType, Signature};
 use super::{CallResult, FunctionRegistry, choose_overload};
 use crate::datum::Datum;
@@ -10,8 +12,8 @@ use crate::error::{Error, Result};
 use crate::rules::Rules;
 use crate::types::SqlType;
 
-/// Computes a result from all values of a group, in their order.
-pub type GroupFunction = Arc<dyn Fn(&[Datum]) -> Datum + Send + Sync>;
+/// Computes a result from the arguments of all rows of a group, in their order.
+pub type GroupFunction = Arc<dyn Fn(&[Datum]) -> CallResult + Send + Sync>;
 
 /// Implementation of an aggregate function.
 pub trait Fold: Send + Sync {
@@ -43,6 +45,16 @@ pub trait Fold: Send + Sync {
     /// Returns the function's implementation if its state is just the list of the values. A caller
     /// that keeps the list itself need not copy it for each row.
     fn group_function(&self) -> Option<GroupFunction> {
+        None
+    }
+
+    /// Describes a percentile or the mode, which a caller can maintain without reading all values.
+    fn ranking(&self) -> Option<Ranking> {
+        None
+    }
+
+    /// Describes a function that the caller must compute itself.
+    fn statistic(&self) -> Option<Statistic> {
         None
     }
 }

@@ -8,8 +8,9 @@ use ottla_java::decimal::{Decimal, Rounding};
 use super::aggregate::{AggregateFunction, AggregateInputs, AggregateInstance, Fold};
 use super::distinct::CountDistinct;
 use super::moments::{Correlation, Moments, Spread, Statistic};
-use super::{CallResult, FunctionRegistry, array_arg};
+use super::{CallResult, FunctionRegistry, array_arg, postgresql};
 use crate::datum::Datum;
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 /// All numeric parameter types.
@@ -30,22 +31,33 @@ fn registrar(
 }
 
 /// Registers the functions that differ under the standard rules.
-pub(super) fn register_standard(functions: &mut FunctionRegistry) {
+pub(super) fn register_standard(functions: &mut FunctionRegistry, rules: Rules) {
     let mut add = registrar(functions);
     for kind in NUMBERS {
         add("SUM", kind, true, |inputs| {
             let kind = match (&inputs.arguments[0], inputs.arguments[0].precision_and_scale()) {
                 (SqlType::Integer, _) => SqlType::Bigint,
+                (SqlType::Numeric, _) => {
+                    return nested(SqlType::Numeric, postgresql::Statistic::Sum);
+                }
                 (_, Some((precision, scale))) => SqlType::Decimal(precision + SUM_DIGITS, scale),
                 _ => SqlType::Double,
             };
             simple(kind.clone(), Sum { kind, is_list: false })
         });
     }
-    for kind in ["INTEGER", "BIGINT", "DOUBLE"] {
-        add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Mean)));
+    if rules == Rules::Postgresql {
+        add("HISTOGRAM", "STRING", true, |_| histogram(usize::MAX));
+        // A sum of doubles cannot undo a row exactly.
+        for kind in NUMBERS {
+            add("SUM_LIST", &format!("ARRAY<{kind}>"), kind != "DOUBLE", sum_of_lists);
+        }
+    } else {
+        for kind in ["INTEGER", "BIGINT", "DOUBLE"] {
+            add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Mean)));
+        }
+        add("STDDEV_SAMP", "DOUBLE", true, |_| nested(SqlType::Double, Spread::SAMPLE.deviation()));
     }
-    add("STDDEV_SAMP", "DOUBLE", true, |_| nested(SqlType::Double, Spread::SAMPLE.deviation()));
     add("MAX", "T", false, |inputs| simple(inputs.arguments[0].clone(), MinMax { is_max: true }));
     add("MIN", "T", false, |inputs| simple(inputs.arguments[0].clone(), MinMax { is_max: false }));
 }
@@ -71,12 +83,7 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
             let kind = inputs.arguments[0].clone();
             simple(kind.clone(), Sum { kind, is_list: false })
         });
-        add("SUM_LIST", &format!("ARRAY<{kind}>"), true, |inputs| {
-            let SqlType::Array(kind) = &inputs.arguments[0] else {
-                return simple(SqlType::Bigint, Count);
-            };
-            simple((**kind).clone(), Sum { kind: (**kind).clone(), is_list: true })
-        });
+        add("SUM_LIST", &format!("ARRAY<{kind}>"), true, sum_of_lists);
     }
     for kind in ["INTEGER", "BIGINT", "DOUBLE"] {
         add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Mean)));
@@ -106,10 +113,19 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         let limit = limit(inputs, "collect_set");
         nested(SqlType::array(inputs.arguments[0].clone()), Collect { limit, is_set: true })
     });
-    add("HISTOGRAM", "STRING", true, |_| {
-        nested(SqlType::map(SqlType::String, SqlType::Bigint), Histogram)
-    });
+    add("HISTOGRAM", "STRING", true, |_| histogram(HISTOGRAM_MAX));
     add("ATTR", "T", true, |inputs| nested(inputs.arguments[0].clone(), Attribute));
+}
+
+fn sum_of_lists(inputs: &AggregateInputs<'_>) -> AggregateInstance {
+    let SqlType::Array(kind) = &inputs.arguments[0] else {
+        return simple(SqlType::Bigint, Count);
+    };
+    simple((**kind).clone(), Sum { kind: (**kind).clone(), is_list: true })
+}
+
+fn histogram(limit: usize) -> AggregateInstance {
+    nested(SqlType::map(SqlType::String, SqlType::Bigint), Histogram { limit })
 }
 
 fn simple(result: SqlType, fold: impl Fold + 'static) -> AggregateInstance {
@@ -164,11 +180,11 @@ impl Sum {
             (Datum::Double(left), _) => {
                 Datum::Double(left + right.as_f64().unwrap_or(0.0) * f64::from(sign))
             }
-            (Datum::Decimal(left), _) if matches!(self.kind, SqlType::Decimal(..)) => {
+            (Datum::Decimal(left), _) if self.kind.is_decimal() => {
                 let right = right.as_decimal().unwrap_or(Decimal::new(0, 0));
                 let sum = if sign < 0 { left.minus(&right) } else { left.plus(&right) };
-                let scale = self.kind.precision_and_scale().map_or(0, |(_, scale)| scale);
-                let scale = i32::try_from(scale).unwrap_or(i32::MAX);
+                let scale = self.kind.precision_and_scale().map(|(_, scale)| scale.cast_signed());
+                let scale = scale.unwrap_or(sum.scale);
                 Datum::Decimal(sum.with_scale(scale, Rounding::HalfUp))
             }
             _ => {
@@ -190,7 +206,7 @@ impl Sum {
             (Datum::Decimal(sum), SqlType::Decimal(precision, scale)) => {
                 sum.fit(*precision, *scale).is_some()
             }
-            (Datum::Decimal(_), _) => false,
+            (Datum::Decimal(_), kind) => *kind == SqlType::Numeric,
             _ => true,
         }
     }
@@ -213,6 +229,7 @@ impl Fold for Sum {
             SqlType::Decimal(_, scale) => {
                 Datum::Decimal(Decimal::new(0, i32::try_from(*scale).unwrap_or(0)))
             }
+            SqlType::Numeric => Datum::Decimal(Decimal::new(0, 0)),
             _ => Datum::Bigint(0),
         }
     }
@@ -316,9 +333,12 @@ fn count(counts: &mut BTreeMap<Datum, Datum>, value: &Datum, by: i64) {
     };
 }
 
-/// Counts the occurrences of each string.
-struct Histogram;
+/// Counts the occurrences of each string, and ignores new strings once it has `limit` of them.
+struct Histogram {
+    limit: usize,
+}
 
+/// ksqlDB's limit.
 const HISTOGRAM_MAX: usize = 1000;
 
 impl Fold for Histogram {
@@ -329,7 +349,7 @@ impl Fold for Histogram {
     fn add(&self, state: Datum, arguments: &[Datum], _: i64) -> CallResult {
         let mut counts = counts(state);
         let value = &arguments[0];
-        if !value.is_null() && (counts.len() < HISTOGRAM_MAX || counts.contains_key(value)) {
+        if !value.is_null() && (counts.len() < self.limit || counts.contains_key(value)) {
             count(&mut counts, value, 1);
         }
         Ok(Datum::Map(Arc::new(counts)))
@@ -344,7 +364,7 @@ impl Fold for Histogram {
     fn merge(&self, left: Datum, right: Datum) -> CallResult {
         let mut merged = counts(left);
         for (value, number) in counts(right) {
-            if merged.len() < HISTOGRAM_MAX || merged.contains_key(&value) {
+            if merged.len() < self.limit || merged.contains_key(&value) {
                 count(&mut merged, &value, number.as_i64().unwrap_or(0));
             }
         }

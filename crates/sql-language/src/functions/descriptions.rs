@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 219] = [
+const DESCRIPTIONS: [(&str, &str); 265] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     (
@@ -9,6 +9,8 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
         "The first timestamp minus the second, in years, months, days and time. Not in ksqlDB statements.",
     ),
     ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
+    ("ARRAY_APPEND", "The array with a value at its end. Not in ksqlDB statements."),
+    ("ARRAY_CAT", "The concatenation of two arrays. Not in ksqlDB statements."),
     ("ARRAY_CONCAT", "The concatenation of two arrays."),
     ("ARRAY_CONTAINS", "True if an element equals the value."),
     ("ARRAY_DISTINCT", "The distinct elements, in order of first occurrence."),
@@ -18,20 +20,42 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
         "ARRAY_JOIN",
         "The elements joined into a string with a delimiter, which defaults to a comma.",
     ),
-    ("ARRAY_LENGTH", "Number of elements."),
+    (
+        "ARRAY_LENGTH",
+        "Number of elements. With the dimension 1 as the second argument, it is null for an empty array.",
+    ),
+    (
+        "ARRAY_LOWER",
+        "The first position in a dimension, which is 1. Null for an empty array. Not in ksqlDB statements.",
+    ),
     ("ARRAY_MAX", "The greatest element."),
     ("ARRAY_MIN", "The smallest element."),
+    (
+        "ARRAY_POSITION",
+        "The first position of a value, from an optional start. Not in ksqlDB statements.",
+    ),
+    ("ARRAY_POSITIONS", "All positions of a value. Not in ksqlDB statements."),
+    ("ARRAY_PREPEND", "The array with a value at its start. Not in ksqlDB statements."),
     ("ARRAY_REMOVE", "The array without the elements that equal the value."),
+    (
+        "ARRAY_REPLACE",
+        "The array with each occurrence of a value replaced. Not in ksqlDB statements.",
+    ),
     (
         "ARRAY_SERIES",
         "Like GENERATE_SERIES, but empty if the step, which defaults to 1, leads away from the end.",
     ),
     ("ARRAY_SORT", "The sorted array, with nulls last. The second argument is 'ASC' or 'DESC'."),
+    ("ARRAY_TO_JSON", "Converts an array to JSON. Not in ksqlDB statements."),
     (
         "ARRAY_TO_STRING",
         "Joins the elements with a delimiter. Nulls are skipped, or replaced by the third argument. Not in ksqlDB statements.",
     ),
     ("ARRAY_UNION", "Distinct elements of both arrays."),
+    (
+        "ARRAY_UPPER",
+        "The last position in a dimension. Null for an empty array. Not in ksqlDB statements.",
+    ),
     ("ASCII", "The code point of the first character. Not in ksqlDB statements."),
     ("ASIN", "Arc sine, in radians."),
     ("AS_MAP", "A map of the keys in one array and the values in the other."),
@@ -66,12 +90,15 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
         "Joins the remaining arguments, using the first as the separator. Nulls are skipped.",
     ),
     ("CONVERT_TZ", "Converts a timestamp from one time zone to another."),
+    ("CORR", "Correlation coefficient. Not in ksqlDB statements."),
     ("CORRELATION", "Pearson's correlation of two columns."),
     ("COS", "Cosine of an angle in radians."),
     ("COSH", "Hyperbolic cosine."),
     ("COT", "Cotangent of an angle in radians."),
     ("COUNT", "Number of rows, or number of non-null values if a column is given."),
     ("COUNT_DISTINCT", "Number of distinct values. Large counts are approximate."),
+    ("COVAR_POP", "Covariance of a population. Not in ksqlDB statements."),
+    ("COVAR_SAMP", "Covariance of a sample. Not in ksqlDB statements."),
     (
         "CUBE_EXPLODE",
         "A row for each combination of the elements, with nulls for the omitted elements.",
@@ -133,6 +160,7 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
     ("FROM_UNIXTIME", "Converts milliseconds since the Unix epoch to a timestamp."),
     ("GCD", "Greatest common divisor. Not in ksqlDB statements."),
     ("GENERATE_SERIES", "The integers from a start value to an end value, with an optional step."),
+    ("GEN_RANDOM_UUID", "A random value of the type UUID. Not in ksqlDB statements."),
     (
         "GEO_DISTANCE",
         "Great-circle distance between two points given as latitude and longitude, in 'KM' or \
@@ -156,12 +184,89 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
         "The same as value = ANY (array). Unlike ARRAY_CONTAINS, it treats NULL as unknown.",
     ),
     ("IS_JSON_STRING", "True if the string is valid JSON."),
+    (
+        "JSONB_AGG",
+        "All values of the group, as a JSON array. Accepts DISTINCT and ORDER BY. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_ARRAY_ELEMENTS",
+        "A row for each element of a JSON array. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_ARRAY_ELEMENTS_TEXT",
+        "A row with the text of each element of a JSON array. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
+    ("JSONB_ARRAY_LENGTH", "Number of elements in a JSON array. Not in ksqlDB statements."),
+    ("JSONB_BUILD_ARRAY", "A JSON array of the arguments. Not in ksqlDB statements."),
+    (
+        "JSONB_BUILD_OBJECT",
+        "A JSON object of alternating keys and values. Not in ksqlDB statements.",
+    ),
+    ("JSONB_EXTRACT_PATH", "The value at a path of keys and indexes. Not in ksqlDB statements."),
+    (
+        "JSONB_EXTRACT_PATH_TEXT",
+        "The text at a path of keys and indexes. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_INSERT",
+        "The document with a value inserted at a path, or after it if the fourth argument is true. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_OBJECT_AGG",
+        "The keys and values of the group, as a JSON object. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_OBJECT_KEYS",
+        "A row for each key of a JSON object. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
+    ("JSONB_PRETTY", "The document as indented text. Not in ksqlDB statements."),
+    (
+        "JSONB_SET",
+        "The document with the value at a path replaced, or added unless the fourth argument is false. Not in ksqlDB statements.",
+    ),
+    (
+        "JSONB_STRIP_NULLS",
+        "The document without the members that are null. Not in ksqlDB statements.",
+    ),
+    ("JSONB_TYPEOF", "The JSON type, such as 'object' or 'string'. Not in ksqlDB statements."),
+    (
+        "JSON_AGG",
+        "All values of the group, as a JSON array. Accepts DISTINCT and ORDER BY. Not in ksqlDB statements.",
+    ),
     ("JSON_ARRAY_CONTAINS", "True if a JSON array contains the value."),
+    (
+        "JSON_ARRAY_ELEMENTS",
+        "A row for each element of a JSON array. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
+    (
+        "JSON_ARRAY_ELEMENTS_TEXT",
+        "A row with the text of each element of a JSON array. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
     ("JSON_ARRAY_LENGTH", "Number of elements in a JSON array."),
+    ("JSON_BUILD_ARRAY", "A JSON array of the arguments. Not in ksqlDB statements."),
+    (
+        "JSON_BUILD_OBJECT",
+        "A JSON object of alternating keys and values. Not in ksqlDB statements.",
+    ),
     ("JSON_CONCAT", "Combines JSON strings by merging objects or concatenating arrays."),
+    ("JSON_EXTRACT_PATH", "The value at a path of keys and indexes. Not in ksqlDB statements."),
+    ("JSON_EXTRACT_PATH_TEXT", "The text at a path of keys and indexes. Not in ksqlDB statements."),
     ("JSON_ITEMS", "Elements of a JSON array, each as a JSON string."),
     ("JSON_KEYS", "Keys of a JSON object."),
+    (
+        "JSON_OBJECT_AGG",
+        "The keys and values of the group, as a JSON object. Not in ksqlDB statements.",
+    ),
+    (
+        "JSON_OBJECT_KEYS",
+        "A row for each key of a JSON object. It can also be a source in FROM. Not in ksqlDB statements.",
+    ),
     ("JSON_RECORDS", "Keys and values of a JSON object, as a map of strings."),
+    (
+        "JSON_STRIP_NULLS",
+        "The document without the members that are null. Not in ksqlDB statements.",
+    ),
+    ("JSON_TYPEOF", "The JSON type, such as 'object' or 'string'. Not in ksqlDB statements."),
     (
         "LATEST_BY_OFFSET",
         "The last value in the group, or the last N values. Nulls are included if the last \
@@ -194,6 +299,10 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
     ("MD5", "MD5 hash of a string, in hexadecimal."),
     ("MEDIAN", "Same as the continuous percentile 0.5."),
     ("MIN", "The smallest value."),
+    (
+        "MIN_SCALE",
+        "Number of digits after the decimal point, without trailing zeros. Not in ksqlDB statements.",
+    ),
     ("MOD", "Remainder of a division."),
     ("MODE", "The most frequent value, as in MODE() WITHIN GROUP (ORDER BY x)."),
     (
@@ -257,6 +366,14 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
         "REGEXP_SUBSTR",
         "A match of a pattern, with an optional start position, match number, flags and group. Not in ksqlDB statements.",
     ),
+    (
+        "REGR_INTERCEPT",
+        "Intercept of the line that best predicts the first argument from the second. Not in ksqlDB statements.",
+    ),
+    (
+        "REGR_SLOPE",
+        "Slope of the line that best predicts the first argument from the second. Not in ksqlDB statements.",
+    ),
     ("REPEAT", "A string repeated N times."),
     ("REPLACE", "Replaces all occurrences of a substring."),
     ("REVERSE", "The characters in reverse order."),
@@ -264,6 +381,7 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
     ("ROUND", "Rounds to a number of decimal places, which defaults to 0."),
     ("RPAD", "Pads a string on the right to the given length."),
     ("RTRIM", "Removes spaces, or the given characters, from the end."),
+    ("SCALE", "Number of digits after the decimal point. Not in ksqlDB statements."),
     ("SIGN", "1, 0 or -1 for a number above, at or below 0."),
     (
         "SIMILAR_TO_ESCAPE",
@@ -338,6 +456,8 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
     ),
     ("TO_DATE", "Parses a date with a PostgreSQL template."),
     ("TO_HEX", "An integer in hexadecimal. Not in ksqlDB statements."),
+    ("TO_JSON", "Converts a value to JSON. Not in ksqlDB statements."),
+    ("TO_JSONB", "Converts a value to JSONB. Not in ksqlDB statements."),
     ("TO_JSON_STRING", "The value as JSON."),
     (
         "TO_TIMESTAMP",
@@ -354,6 +474,10 @@ const DESCRIPTIONS: [(&str, &str); 219] = [
     (
         "TRIM",
         "Same as BTRIM. In a ksqlDB statement, it removes all leading and trailing whitespace.",
+    ),
+    (
+        "TRIM_SCALE",
+        "The number without trailing zeros after the decimal point. Not in ksqlDB statements.",
     ),
     ("TRUNC", "Truncates to a number of decimal places, which defaults to 0."),
     ("UCASE", "Converts a string to uppercase."),

@@ -203,6 +203,8 @@ fn to_json(value: &Datum) -> Json {
             fields.sort_by(|left, right| left.0.cmp(&right.0));
             Json::Object(fields)
         }
+        Datum::Json(text) => Json::parse_exact(&**text).unwrap_or(Json::Null),
+        Datum::Jsonb(document) => document.to_json(),
         text => Json::String(text.to_string()),
     }
 }

@@ -48,14 +48,13 @@ fn extract_from_interval(field: &str, interval: &Datum) -> Result<Decimal, Strin
         "HOUR" => ms / 3_600_000 * 1000,
         "MINUTE" => ms / 60_000 % 60 * 1000,
         "SECOND" => ms % 60_000,
-        // A year has 365.25 days, instead of the 360 of its months.
-        "EPOCH" => interval.length_ms().saturating_add(months / 12 * (DAY * 21 / 4)),
+        "EPOCH" => interval.epoch_ms(),
         _ => return Err(format!("An INTERVAL has no field {field}")),
     };
     Ok(Decimal::new(thousandths, 3))
 }
 
-fn extract(field: &str, epoch_ms: i64) -> CallResult {
+pub(super) fn extract(field: &str, epoch_ms: i64) -> CallResult {
     // Unlike jiff's timestamps, its civil times include all of 9999-12-31, which often means "forever".
     let epoch = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
     let time = epoch

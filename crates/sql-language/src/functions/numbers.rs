@@ -170,8 +170,10 @@ fn register_rounding(functions: &mut FunctionRegistry) {
             name,
             "DECIMAL",
             |kinds| {
-                let (precision, scale) = kinds.first()?.as_ref()?.precision_and_scale()?;
-                Some(SqlType::Decimal((precision - scale).max(1), 0))
+                let digits = kinds.first()?.as_ref()?.precision_and_scale();
+                Some(digits.map_or(SqlType::Numeric, |(precision, scale)| {
+                    SqlType::Decimal((precision - scale).max(1), 0)
+                }))
             },
             move |a| {
                 Ok(a[0]
@@ -216,6 +218,9 @@ fn register_conversions(functions: &mut FunctionRegistry) {
         });
     }
     let decimal_type = |kinds: &[Option<SqlType>]| {
+        if kinds[0] == Some(SqlType::Numeric) {
+            return Some(SqlType::Numeric);
+        }
         let exact = kinds[0].as_ref().and_then(SqlType::precision_and_scale);
         let (precision, scale) = exact.unwrap_or((NUMERIC_PRECISION, NUMERIC_SCALE));
         Some(SqlType::Decimal(precision, scale))
@@ -240,7 +245,8 @@ pub(super) fn register_extremes(functions: &mut FunctionRegistry, rules: Rules) 
     let order = move |left: &&Datum, right: &&Datum| rules.collation().compare(left, right);
     let kinds =
         ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"];
-    for kind in kinds.into_iter().chain(rules.is_standard().then_some("INTERVAL")) {
+    let standard = ["INTERVAL", "UUID", "BOOLEAN"].into_iter().filter(|_| rules.is_standard());
+    for kind in kinds.into_iter().chain(standard) {
         let params = format!("{kind}, {kind}...");
         functions.add_lenient("GREATEST", &params, kind, move |a| {
             Ok(a.iter().filter(|value| !value.is_null()).max_by(order).cloned().unwrap_or_default())

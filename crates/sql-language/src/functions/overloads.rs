@@ -22,10 +22,8 @@ pub(super) fn resolve(
         .zip(arguments)
         .map(|(param, argument)| {
             let target_type = overload.signature.params[param].resolve(&bindings)?;
-            let are_decimals = matches!(
-                (&target_type, argument),
-                (SqlType::Decimal(..), Some(SqlType::Decimal(..)))
-            );
+            let are_decimals =
+                target_type.is_decimal() && argument.as_ref().is_some_and(SqlType::is_decimal);
             (Some(&target_type) != argument.as_ref() && !are_decimals).then_some(target_type)
         })
         .collect();
@@ -56,7 +54,7 @@ pub fn choose_overload(
             .map(|(param, argument)| {
                 let param = &signature.params[*param];
                 let is_narrowed = || param.narrows(argument.as_ref(), rules);
-                let fit = param.match_argument(argument.as_ref(), &mut bindings);
+                let fit = param.match_argument(argument.as_ref(), &mut bindings, rules);
                 fit.or_else(|| is_narrowed().then_some(ArgumentMatch::Narrowed))
             })
             .collect();
@@ -102,6 +100,10 @@ pub fn choose_overload(
             alternatives()
         )).with_state(SqlState::AmbiguousFunction));
     }
-    let (_, index, bindings) = candidates.remove(0);
+    let (_, index, mut bindings) = candidates.remove(0);
+    if rules == Rules::Postgresql {
+        // A decimal parameter may have only untyped arguments.
+        bindings.entry('#').or_insert(SqlType::Numeric);
+    }
     Ok((index, bindings))
 }

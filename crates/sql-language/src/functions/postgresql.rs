@@ -2,20 +2,28 @@
 //! meaning there. Each replaces all overloads of ksqlDB's function with the same name.
 
 mod age;
+mod arrays;
 mod case;
 mod checks;
 mod concatenation;
+mod extract;
 mod format;
+mod json;
+mod modifiers;
 mod number_template;
 mod numbers;
 mod regex;
 mod rounding;
+mod statistics;
 mod strings;
 mod to_char;
 
 use super::FunctionRegistry;
-pub use checks::{check_constant, growth};
-pub use rounding::rounded_type;
+use crate::rules::Rules;
+pub use checks::{check_constant, fixed_type, growth};
+pub use json::{set_columns, to_jsonb};
+pub use statistics::Statistic;
+pub(super) use statistics::register as register_statistics;
 
 /// Each alias and the function that it names.
 const ALIASES: [(&str, &str); 4] =
@@ -26,12 +34,18 @@ pub(super) fn register(functions: &mut FunctionRegistry, shared: &FunctionRegist
     age::register(functions);
     case::register(functions);
     concatenation::register(functions);
+    arrays::register(functions);
+    json::register(functions);
+    extract::register(functions);
     format::register(functions);
-    numbers::register(functions);
+    modifiers::register(functions);
+    numbers::register(functions, shared);
     rounding::register(functions);
     strings::register(functions);
     regex::register(functions);
     to_char::register(functions);
+    let random_uuid = shared.resolve("UUID", &[], Rules::Ksqldb).expect("ksqlDB has UUID()").body;
+    functions.add_strict("GEN_RANDOM_UUID", "", "UUID", move |arguments| random_uuid(arguments));
     for (alias, name) in ALIASES {
         let overloads = functions.scalar.get(name).unwrap_or_else(|| &shared.scalar[name]).clone();
         functions.scalar.insert(alias.to_owned(), overloads);

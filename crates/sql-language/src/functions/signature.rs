@@ -154,7 +154,11 @@ impl ParamType {
             "INTEGER" => SqlType::Integer,
             "BIGINT" => SqlType::Bigint,
             "DOUBLE" => SqlType::Double,
+            "NUMERIC" => SqlType::Numeric,
             "STRING" => SqlType::String,
+            "UUID" => SqlType::Uuid,
+            "JSON" => SqlType::Json,
+            "JSONB" => SqlType::Jsonb,
             "BYTES" => SqlType::Bytes,
             "DATE" => SqlType::Date,
             "TIME" => SqlType::Time,
@@ -181,11 +185,11 @@ impl ParamType {
 
     /// Returns true if the parameter is an integer, and the argument is a wider one, such as a sum.
     /// A date can also be converted to a timestamp. ksqlDB's rules allow neither, but ksqlDB has no
-    /// interval parameters, so these accept a string under both rules.
+    /// interval or JSON parameters, so these accept a string under both rules.
     pub fn narrows(&self, argument: Option<&SqlType>, rules: Rules) -> bool {
         let (Self::Exact(expected), Some(argument)) = (self, argument) else { return false };
         match (argument, expected) {
-            (SqlType::String, SqlType::Interval) => true,
+            (SqlType::String, SqlType::Interval | SqlType::Json | SqlType::Jsonb) => true,
             (SqlType::Bigint | SqlType::Decimal(_, 0), SqlType::Integer | SqlType::Bigint)
             | (SqlType::Date, SqlType::Timestamp) => rules.is_standard(),
             _ => false,
@@ -198,6 +202,7 @@ impl ParamType {
         &self,
         argument: Option<&SqlType>,
         bindings: &mut Bindings,
+        rules: Rules,
     ) -> Option<ArgumentMatch> {
         let Some(argument) = argument else { return Some(ArgumentMatch::Exact) };
         match (self, argument) {
@@ -205,31 +210,22 @@ impl ParamType {
             (Self::Exact(expected), found) if widens(found, expected) => {
                 Some(ArgumentMatch::Widened)
             }
-            (Self::AnyDecimal, SqlType::Decimal(..)) => {
-                let found = match (
-                    bindings.get(&'#').and_then(SqlType::precision_and_scale),
-                    argument.precision_and_scale(),
-                ) {
-                    (Some(left), Some(right)) => SqlType::widest_decimal(left, right),
-                    _ => argument.clone(),
-                };
-                bindings.insert('#', found);
-                Some(ArgumentMatch::Exact)
-            }
-            (Self::AnyDecimal, SqlType::Integer | SqlType::Bigint) => {
-                let (precision, scale) = argument.precision_and_scale()?;
-                let left = bindings
-                    .get(&'#')
-                    .and_then(SqlType::precision_and_scale)
-                    .unwrap_or((precision, scale));
-                bindings.insert('#', SqlType::widest_decimal(left, (precision, scale)));
-                Some(ArgumentMatch::Widened)
+            (Self::AnyDecimal, _) if argument.is_numeric() && *argument != SqlType::Double => {
+                let own = argument.precision_and_scale();
+                let own = own.map_or(SqlType::Numeric, |(p, s)| SqlType::Decimal(p, s));
+                let common = common_type(bindings.get(&'#').unwrap_or(&own), &own, rules)?;
+                bindings.insert('#', common);
+                Some(if argument.is_decimal() {
+                    ArgumentMatch::Exact
+                } else {
+                    ArgumentMatch::Widened
+                })
             }
             (Self::Any, _) => Some(ArgumentMatch::Exact),
             (Self::Generic(name), _) => match bindings.get(name) {
                 Some(bound) if bound == argument => Some(ArgumentMatch::Exact),
                 Some(bound) => {
-                    let common = wider(bound, argument)?;
+                    let common = common_type(bound, argument, rules)?;
                     bindings.insert(*name, common);
                     Some(ArgumentMatch::Widened)
                 }
@@ -239,15 +235,31 @@ impl ParamType {
                 }
             },
             (Self::Array(expected), SqlType::Array(found)) => {
-                expected.match_argument(Some(found), bindings)
+                expected.match_argument(Some(found), bindings, rules)
             }
             (Self::Map(key, value), SqlType::Map(found_key, found_value)) => {
-                let key = key.match_argument(Some(found_key), bindings)?;
-                let value = value.match_argument(Some(found_value), bindings)?;
+                let key = key.match_argument(Some(found_key), bindings, rules)?;
+                let value = value.match_argument(Some(found_value), bindings, rules)?;
                 Some(if key == ArgumentMatch::Exact { value } else { key })
             }
             _ => None,
         }
+    }
+}
+
+/// Returns the type of an expression whose values have either type. In PostgreSQL's language, each
+/// decimal keeps its scale.
+pub fn common_type(left: &SqlType, right: &SqlType, rules: Rules) -> Option<SqlType> {
+    let scale = |kind: &SqlType| kind.precision_and_scale().map(|(_, scale)| scale);
+    match (left, right) {
+        _ if rules != Rules::Postgresql => wider(left, right),
+        (SqlType::Array(left), SqlType::Array(right)) => {
+            common_type(left, right, rules).map(SqlType::array)
+        }
+        _ if scale(left).zip(scale(right)).is_some_and(|(left, right)| left != right) => {
+            Some(SqlType::Numeric)
+        }
+        _ => wider(left, right),
     }
 }
 
@@ -268,7 +280,11 @@ pub fn wider(left: &SqlType, right: &SqlType) -> Option<SqlType> {
 pub fn widens(from: &SqlType, to: &SqlType) -> bool {
     match (from, to) {
         (SqlType::Integer, SqlType::Bigint)
-        | (SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..), SqlType::Double)
+        | (SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..), SqlType::Numeric)
+        | (
+            SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..) | SqlType::Numeric,
+            SqlType::Double,
+        )
         | (SqlType::String, SqlType::Date | SqlType::Time | SqlType::Timestamp | SqlType::Bytes) => {
             true
         }

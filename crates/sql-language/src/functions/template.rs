@@ -234,18 +234,15 @@ impl Field {
         let day = time_ms.div_euclid(DAY);
         let day_of_year = day - days(time.year, 1, 1) + 1;
         let days_since_monday = (day + 3).rem_euclid(7);
-        // A week belongs to the year of its Thursday.
-        let thursday = day - days_since_monday + 3;
-        let iso_year = || DateTime::from_ms(thursday.saturating_mul(DAY)).year;
         let hour = time.ms_of_day / 3_600_000;
         match self {
             Self::Year => time.year,
-            Self::IsoYear => iso_year(),
+            Self::IsoYear => iso_year(day),
             Self::Quarter => (time.month + 2) / 3,
             Self::Month => time.month,
             Self::MonthName => time.month - 1,
             Self::Week => (day_of_year + 6) / 7,
-            Self::IsoWeek => (thursday - days(iso_year(), 1, 1)) / 7 + 1,
+            Self::IsoWeek => (thursday(day) - days(iso_year(day), 1, 1)) / 7 + 1,
             Self::DayOfYear => day_of_year,
             Self::Day => time.day,
             Self::Weekday => (days_since_monday + 1) % 7 + 1,
@@ -280,6 +277,16 @@ impl Field {
             _ => Some(value),
         }
     }
+}
+
+/// Returns the Thursday in a day's week.
+fn thursday(day: i64) -> i64 {
+    day - (day + 3).rem_euclid(7) + 3
+}
+
+/// Returns the year of a day's week, which is that of its Thursday.
+pub(super) fn iso_year(day: i64) -> i64 {
+    DateTime::from_ms(thursday(day).saturating_mul(DAY)).year
 }
 
 /// Combines parsed fields. An additional `OffsetMinutes` of -1 makes the offset negative.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::aggregate::{AggregateFunction, AggregateInputs, Fold, GroupFunction};
 use super::aggregates::{Collect, nested};
+use super::ranking::{Measure, Ranking};
 use super::{CallResult, FunctionRegistry, array_arg, string_arg};
 use crate::datum::Datum;
 use crate::interval::Interval;
@@ -14,90 +15,86 @@ use crate::types::SqlType;
 type Instance = Result<(SqlType, GroupFunction), String>;
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
-    add(functions, "ARRAY_AGG", "T", |inputs| {
+    add_whole_group(functions, "ARRAY_AGG", "T", |inputs| {
         let array = |values: &[Datum]| {
-            if values.is_empty() { Datum::Null } else { Datum::Array(values.into()) }
+            Ok(if values.is_empty() { Datum::Null } else { Datum::Array(values.into()) })
         };
         Ok((SqlType::array(inputs.arguments[0].clone()), Arc::new(array)))
     });
-    add(functions, "STRING_AGG", "STRING, !STRING", |inputs| {
+    add_whole_group(functions, "STRING_AGG", "STRING, !STRING", |inputs| {
         let separator = string_arg(inputs.constants, 0).to_owned();
         let join = move |values: &[Datum]| {
             let texts: Vec<_> = values.iter().filter_map(Datum::as_str).collect();
-            if texts.is_empty() { Datum::Null } else { Datum::string(texts.join(&separator)) }
+            Ok(if texts.is_empty() { Datum::Null } else { Datum::string(texts.join(&separator)) })
         };
         Ok((SqlType::String, Arc::new(join)))
     });
-    add(functions, "MEDIAN", "DOUBLE", |_| {
-        Ok((SqlType::Double, Arc::new(|values: &[Datum]| interpolate(&sorted(values, false), 0.5))))
-    });
+    add_ranking(functions, "MEDIAN", "DOUBLE", |_| Ok(Measure::Continuous(0.5)));
     for direction in ["", ", !BOOLEAN"] {
         for kind in ["DOUBLE", "INTERVAL"] {
-            add(functions, "PERCENTILE_CONT", &format!("{kind}, !DOUBLE{direction}"), |inputs| {
-                percentile(inputs, interpolate)
+            let params = format!("{kind}, !DOUBLE{direction}");
+            add_ranking(functions, "PERCENTILE_CONT", &params, |constants| {
+                fraction(&constants[0]).map(Measure::Continuous)
             });
         }
-        add(functions, "PERCENTILE_DISC", &format!("T, !DOUBLE{direction}"), |inputs| {
-            percentile(inputs, |values, fraction| {
-                let position = (fraction * values.len() as f64).ceil() as usize;
-                values.get(position.saturating_sub(1)).copied().cloned().unwrap_or_default()
-            })
+        add_ranking(functions, "PERCENTILE_DISC", &format!("T, !DOUBLE{direction}"), |constants| {
+            fraction(&constants[0]).map(Measure::Discrete)
         });
-        add(functions, "MODE", &format!("T{direction}"), |inputs| {
-            let is_descending = is_descending(inputs);
-            let mode = move |values: &[Datum]| {
-                let values = sorted(values, is_descending);
-                // Of equally frequent values, the first in the order wins.
-                let longest =
-                    values.chunk_by(|left, right| left == right).rev().max_by_key(|run| run.len());
-                longest.map_or(Datum::Null, |run| run[0].clone())
-            };
-            Ok((inputs.arguments[0].clone(), Arc::new(mode)))
-        });
+        add_ranking(functions, "MODE", &format!("T{direction}"), |_| Ok(Measure::Mode));
     }
 }
 
 /// Registers `SUM` and `AVG` of intervals.
 pub(super) fn register_interval_sums(functions: &mut FunctionRegistry) {
-    fn total(values: &[Datum], divisor: impl Fn(usize) -> f64) -> Datum {
+    fn total(values: &[Datum], divisor: impl Fn(usize) -> f64) -> CallResult {
         let lengths: Vec<_> = values.iter().filter_map(as_interval).collect();
         let sum = lengths.iter().try_fold(Interval::default(), |sum, length| sum.plus(*length));
         let result = sum
             .filter(|_| !lengths.is_empty())
             .and_then(|sum| sum.scaled(|field| field / divisor(lengths.len())));
-        result.map_or(Datum::Null, Datum::Interval)
+        Ok(result.map_or(Datum::Null, Datum::Interval))
     }
-    add(functions, "SUM", "INTERVAL", |_| {
+    add_whole_group(functions, "SUM", "INTERVAL", |_| {
         Ok((SqlType::Interval, Arc::new(|values: &[Datum]| total(values, |_| 1.0))))
     });
-    add(functions, "AVG", "INTERVAL", |_| {
+    add_whole_group(functions, "AVG", "INTERVAL", |_| {
         Ok((SqlType::Interval, Arc::new(|values: &[Datum]| total(values, |count| count as f64))))
     });
 }
 
-fn add(
+pub(super) fn add_whole_group(
     functions: &mut FunctionRegistry,
     name: &str,
     params: &str,
-    instantiate: fn(&AggregateInputs<'_>) -> Instance,
+    instantiate: impl Fn(&AggregateInputs<'_>) -> Instance + Send + Sync + 'static,
 ) {
     let overload = AggregateFunction::new(params, true, move |inputs| {
-        instantiate(inputs).map(|(result, function)| nested(result, WholeGroup(function)))
+        let (result, function) = instantiate(inputs)?;
+        Ok(nested(result, WholeGroup { function, ranking: None }))
     });
     functions.add_aggregate(name, overload);
 }
 
-fn is_descending(inputs: &AggregateInputs<'_>) -> bool {
-    matches!(inputs.constants.last(), Some(Datum::Boolean(true)))
+fn add_ranking(
+    functions: &mut FunctionRegistry,
+    name: &str,
+    params: &str,
+    measure: fn(&[Datum]) -> Result<Measure, String>,
+) {
+    let overload = AggregateFunction::new(params, true, move |inputs| {
+        let measure = measure(inputs.constants)?;
+        let is_descending = matches!(inputs.constants.last(), Some(Datum::Boolean(true)));
+        let function =
+            Arc::new(move |values: &[Datum]| Ok(measure.of_sorted(&sorted(values, is_descending))));
+        let ranking = Some(Ranking { measure, is_descending });
+        Ok(nested(inputs.arguments[0].clone(), WholeGroup { function, ranking }))
+    });
+    functions.add_aggregate(name, overload);
 }
 
-fn percentile(inputs: &AggregateInputs<'_>, select: fn(&[&Datum], f64) -> Datum) -> Instance {
-    let fraction = inputs.constants[0].as_f64().filter(|fraction| (0.0..=1.0).contains(fraction));
-    let fraction = fraction
-        .ok_or_else(|| format!("The percentile {} is not between 0 and 1.", inputs.constants[0]))?;
-    let is_descending = is_descending(inputs);
-    let function = move |values: &[Datum]| select(&sorted(values, is_descending), fraction);
-    Ok((inputs.arguments[0].clone(), Arc::new(function)))
+fn fraction(value: &Datum) -> Result<f64, String> {
+    let fraction = value.as_f64().filter(|fraction| (0.0..=1.0).contains(fraction));
+    fraction.ok_or_else(|| format!("The percentile {value} is not between 0 and 1."))
 }
 
 /// Returns the values that are not null, in order.
@@ -110,26 +107,6 @@ fn sorted(values: &[Datum], is_descending: bool) -> Vec<&Datum> {
     sorted
 }
 
-fn interpolate(values: &[&Datum], fraction: f64) -> Datum {
-    let Some(last) = values.len().checked_sub(1) else { return Datum::Null };
-    let position = fraction * last as f64;
-    let lower = values[position.floor() as usize];
-    let upper = values[position.ceil() as usize];
-    let weight = position.fract();
-    match (lower, upper) {
-        _ if lower == upper => lower.clone(),
-        (Datum::Double(lower), Datum::Double(upper)) => {
-            Datum::Double(lower + weight * (upper - lower))
-        }
-        (Datum::Interval(lower), Datum::Interval(upper)) => {
-            let part =
-                upper.plus(lower.negated()).and_then(|gap| gap.scaled(|field| field * weight));
-            part.and_then(|part| lower.plus(part)).map_or(Datum::Null, Datum::Interval)
-        }
-        _ => Datum::Null,
-    }
-}
-
 fn as_interval(value: &Datum) -> Option<Interval> {
     match value {
         Datum::Interval(length) => Some(*length),
@@ -138,7 +115,10 @@ fn as_interval(value: &Datum) -> Option<Interval> {
 }
 
 /// Keeps a group's values in an array.
-struct WholeGroup(GroupFunction);
+struct WholeGroup {
+    function: GroupFunction,
+    ranking: Option<Ranking>,
+}
 
 const VALUES: Collect = Collect { limit: usize::MAX, is_set: false };
 
@@ -159,11 +139,16 @@ impl Fold for WholeGroup {
         VALUES.merge(left, right)
     }
 
+    /// Only the functions that ksqlDB's statements lack can fail.
     fn result(&self, state: &Datum) -> Datum {
-        (self.0)(array_arg(std::slice::from_ref(state), 0))
+        (self.function)(array_arg(std::slice::from_ref(state), 0)).unwrap_or_default()
     }
 
     fn group_function(&self) -> Option<GroupFunction> {
-        Some(Arc::clone(&self.0))
+        Some(Arc::clone(&self.function))
+    }
+
+    fn ranking(&self) -> Option<Ranking> {
+        self.ranking
     }
 }

@@ -4,7 +4,7 @@ use super::syntax::{AggregateExpr, Expr, Location};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::time::FIELDS;
+use crate::time::{self, FIELDS};
 
 /// The functions whose first argument is a unit of time.
 const UNIT_FUNCTIONS: [&str; 6] =
@@ -173,14 +173,16 @@ impl Parser<'_> {
 
     fn extract_arguments(&mut self) -> Result<Vec<Expr>> {
         let token = self.next();
-        let field = token.text.to_uppercase();
-        if !FIELDS.contains(&&field[..]) {
+        let name = token.text.trim_matches('\'').to_uppercase();
+        let known =
+            time::field(&name).ok().filter(|field| !self.is_ksqldb || FIELDS.contains(field));
+        let Some(field) = known else {
             let hint = format!("The fields are {}.", FIELDS.join(", "));
-            return Err(self.unsupported(token.location, &format!("EXTRACT of {field}"), &hint));
-        }
+            return Err(self.unsupported(token.location, &format!("EXTRACT of {name}"), &hint));
+        };
         self.expect_keyword("FROM")?;
         let value = self.expression()?;
         self.expect_symbol(")")?;
-        Ok(vec![Expr::Unit(field), value])
+        Ok(vec![Expr::Unit(field.to_owned()), value])
     }
 }

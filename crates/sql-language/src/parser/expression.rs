@@ -1,17 +1,28 @@
 //! Parses expressions, with one function per precedence level.
 
+use std::sync::Arc;
+
 use ottla_java::decimal::Decimal;
 
-use super::syntax::{Arithmetic, Expr, Location, SubqueryKind};
+use super::syntax::{
+    Arithmetic, CONCATENATION, Expr, FromSource, Location, Query, SLICE, SelectItem, Subquery,
+    SubqueryKind, TYPE_LIMIT, is_operator,
+};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState, refuse};
-use crate::time;
 use crate::types::SqlType;
+use crate::{numeric, time};
 
 /// PostgreSQL's types for the objects in its catalog. A cast to one of them calls the function of
 /// the same name, which only its protocol provides.
 const OBJECT_TYPES: [&str; 3] = ["REGCLASS", "REGNAMESPACE", "REGTYPE"];
+
+/// The types, other than those of times, whose name can precede a string literal.
+const LITERAL_TYPES: [&str; 19] = [
+    "BIGINT", "BOOL", "BOOLEAN", "BYTEA", "DECIMAL", "FLOAT", "FLOAT8", "INT", "INT2", "INT4",
+    "INT8", "INTEGER", "JSON", "JSONB", "NUMERIC", "SMALLINT", "TEXT", "UUID", "VARCHAR",
+];
 
 impl Parser<'_> {
     /// Parses an expression.
@@ -45,20 +56,43 @@ impl Parser<'_> {
 
     /// Parses an expression that has no comparisons outside parentheses.
     pub(super) fn value_expression(&mut self) -> Result<Expr> {
-        let mut left = self.product()?;
+        let mut left = self.sum()?;
+        loop {
+            left = match self.peek().kind {
+                TokenKind::Symbol("||") => {
+                    self.next();
+                    let name = if self.is_ksqldb { "CONCAT" } else { CONCATENATION };
+                    let concatenation = Expr::call(name, [left, self.operand(Self::product)?]);
+                    self.terms(concatenation, !self.is_ksqldb)?
+                }
+                TokenKind::Symbol(symbol) if is_operator(symbol) && !self.is_next(&["->", "*"]) => {
+                    self.next();
+                    Expr::call(symbol, [left, self.operand(Self::sum)?])
+                }
+                _ => return Ok(left),
+            };
+        }
+    }
+
+    fn sum(&mut self) -> Result<Expr> {
+        let first = self.product()?;
+        self.terms(first, false)
+    }
+
+    /// Parses the terms that are added to `left` or subtracted from it. See
+    /// [`Expr::with_concatenation_last`] for the marks.
+    fn terms(&mut self, mut left: Expr, marks_left: bool) -> Result<Expr> {
         loop {
             let operator = match self.peek().kind {
                 TokenKind::Symbol("+") => Arithmetic::Add,
                 TokenKind::Symbol("-") => Arithmetic::Subtract,
-                TokenKind::Symbol("||") => {
-                    self.next();
-                    let name = if self.is_ksqldb { "CONCAT" } else { super::syntax::CONCATENATION };
-                    left = Expr::call(name, [left, self.operand(Self::product)?]);
-                    continue;
-                }
                 _ => return Ok(left),
             };
             self.next();
+            if marks_left {
+                self.increase_height()?;
+                left = Expr::Plus(Box::new(left));
+            }
             left =
                 Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::product)?));
         }
@@ -109,13 +143,11 @@ impl Parser<'_> {
     fn suffixes(&mut self, mut inner: Expr) -> Result<Expr> {
         loop {
             if self.eat_symbol("[") {
-                let index = self.operand(Self::value_expression)?;
-                self.expect_symbol("]")?;
-                inner = Expr::Subscript(Box::new(inner), Box::new(index));
+                inner = self.subscript(inner)?;
             } else if self.eat_symbol("::") {
                 self.increase_height()?;
                 inner = self.cast(inner)?;
-            } else if self.is_symbol(0, "->") && !self.is_symbol(1, "*")
+            } else if self.is_symbol(0, "->") && self.is_field_next()
                 || self.is_symbol(0, ".") && self.is_identifier(1)
             {
                 self.next();
@@ -130,12 +162,38 @@ impl Parser<'_> {
         }
     }
 
+    /// Returns true if the next `->` reads a struct's field, and is not JSON's operator.
+    fn is_field_next(&self) -> bool {
+        !self.is_symbol(1, "*")
+            && (self.is_ksqldb || self.is_identifier(1) && !self.is_symbol(2, "("))
+    }
+
+    /// Parses `index]` or `[first]:[last]]`.
+    fn subscript(&mut self, collection: Expr) -> Result<Expr> {
+        let bound = |parser: &mut Self, end: &str, default: i64| {
+            if parser.is_symbol(0, end) {
+                parser.increase_height().map(|()| Expr::Literal(Datum::Bigint(default)))
+            } else {
+                parser.operand(Self::value_expression)
+            }
+        };
+        let first = bound(self, ":", 1)?;
+        let parsed = if self.eat_symbol(":") {
+            Expr::call(SLICE, [collection, first, bound(self, "]", i64::MAX)?])
+        } else {
+            Expr::Subscript(Box::new(collection), Box::new(first))
+        };
+        self.expect_symbol("]")?;
+        Ok(parsed)
+    }
+
     /// Parses the type of a cast, which can be one that a column cannot have.
     fn cast(&mut self, value: Expr) -> Result<Expr> {
         let is_builtin =
             |parser: &Self, word| parser.is_keyword(0, word) && !parser.types.contains_key(word);
         if ["DECIMAL", "NUMERIC"].into_iter().any(|word| is_builtin(self, word))
             && !self.is_symbol(1, "(")
+            && !self.is_symbol(1, "[")
         {
             self.next();
             return Ok(Expr::call("NUMERIC", [value]));
@@ -152,16 +210,45 @@ impl Parser<'_> {
                 "A cast to CHAR is not supported. Cast to TEXT, and use RPAD to set a length."
             );
         }
-        let kind = if is_builtin(self, "INTERVAL") {
-            self.next();
-            SqlType::Interval
-        } else {
-            self.sql_type()?
-        };
+        let limit = self.type_limit().filter(|_| !self.is_ksqldb);
+        let kind = self.sql_type()?;
         if value == Expr::Array(Vec::new()) && matches!(kind, SqlType::Array(_)) {
             return Ok(Expr::constant(Datum::array([]), &kind));
         }
-        Ok(Expr::Cast(Box::new(value), kind))
+        let limit = limit.filter(|_| !kind.is_nested()).map(Datum::Integer);
+        let cast = Expr::Cast(Box::new(value), kind);
+        Ok(match limit {
+            Some(limit) => Expr::call(TYPE_LIMIT, [cast, Expr::Literal(limit)]),
+            None => cast,
+        })
+    }
+
+    /// Returns the argument of [`TYPE_LIMIT`] for the type that comes next, if it has one.
+    fn type_limit(&self) -> Option<i32> {
+        let TokenKind::Word(name) = &self.peek().kind else { return None };
+        let start = 1 + usize::from(self.is_keyword(1, "VARYING"));
+        match &name[..] {
+            "INT2" | "SMALLINT" if !self.types.contains_key(name) => Some(i16::MAX.into()),
+            "CHAR" | "CHARACTER" | "TIMESTAMP" | "TIMESTAMPTZ" | "VARCHAR"
+                if self.is_symbol(start, "(") =>
+            {
+                self.peek_nth(start + 1).text.parse().ok()
+            }
+            _ => None,
+        }
+    }
+
+    /// Parses the subquery of `ARRAY(query)`, as an aggregate of its rows.
+    fn array_of_rows(&mut self, location: Location) -> Result<Expr> {
+        let from = FromSource { columns: vec!["ELEMENT".to_owned()], ..self.name_or_subquery()? };
+        let elements =
+            Expr::call("ARRAY_AGG", [Expr::Column(None, "ELEMENT".to_owned(), location)]);
+        let items = vec![SelectItem::Expression(elements, None)];
+        let query = Arc::new(Query { items, from, location, ..Query::default() });
+        let kind = SubqueryKind::Scalar;
+        let rows = Subquery { kind, value: None, query, location, bound: None };
+        let empty = Expr::Literal(Datum::string("{}"));
+        Ok(Expr::call("COALESCE", [Expr::Subquery(Box::new(rows)), empty]))
     }
 
     fn number(&mut self, is_negative: bool) -> Result<Expr> {
@@ -174,7 +261,11 @@ impl Parser<'_> {
         let value = match token.kind {
             TokenKind::Integer => match text.parse::<i32>() {
                 Ok(number) => Datum::Integer(number),
-                Err(_) => Datum::Bigint(text.parse::<i64>().map_err(|_| too_large(()))?),
+                Err(_) if let Ok(number) = text.parse() => Datum::Bigint(number),
+                Err(_) => {
+                    let number = numeric::parse(&text).filter(|_| !self.is_ksqldb);
+                    Datum::Decimal(number.ok_or_else(|| too_large(()))?)
+                }
             },
             TokenKind::Decimal => {
                 Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?)
@@ -225,6 +316,12 @@ impl Parser<'_> {
                 self.next();
                 self.subquery(SubqueryKind::Exists, None, token.location)
             }
+            TokenKind::Word(_)
+                if self.is_next(&["ARRAY", "("]) && self.is_parenthesized_query(1) =>
+            {
+                self.next();
+                self.array_of_rows(token.location)
+            }
             TokenKind::Word(word) => self.word(word),
             TokenKind::Quoted(_) => self.column_or_call(),
             _ => Err(self.unexpected()),
@@ -270,6 +367,14 @@ impl Parser<'_> {
                     )
                     .with_state(SqlState::InvalidDatetimeFormat)
                 })
+            }
+            _ if LITERAL_TYPES.contains(&word)
+                && let TokenKind::Text(text) = &self.peek_nth(1).kind =>
+            {
+                let value = Expr::Literal(Datum::string(text));
+                let cast = self.cast(value)?;
+                self.next();
+                Ok(cast)
             }
             "ARRAY" if self.is_symbol(1, "[") => {
                 self.position += 2;

@@ -1,7 +1,7 @@
 //! Parses the `FROM` clause: sources and joins.
 
-use super::Parser;
 use super::syntax::{Expr, FromBody, FromSource, JoinClause, JoinForm, JoinType, Within};
+use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
 
@@ -101,11 +101,17 @@ impl Parser<'_> {
     fn source_without_alias(&mut self) -> Result<FromSource> {
         let location = self.peek().location;
         self.reject_unsupported_source()?;
+        if self.is_keyword(0, "LATERAL") && self.is_parenthesized_query(1) {
+            self.next();
+            return Ok(FromSource { is_lateral: true, ..self.name_or_subquery()? });
+        }
+        if self.is_keyword(0, "LATERAL") && self.is_identifier(1) && self.is_symbol(2, "(") {
+            self.next();
+        }
         let (alias, body) = if self.is_next(&["TABLE", "("]) {
             let function = self.window_function()?;
             (function.input.alias.clone(), FromBody::Windows(Box::new(function)))
-        } else if self.is_next(&["UNNEST", "("]) || self.is_next(&["LATERAL", "UNNEST", "("]) {
-            self.eat_keyword("LATERAL");
+        } else if self.is_next(&["UNNEST", "("]) {
             self.next();
             let arrays = self.parenthesized_list()?;
             ("UNNEST".to_owned(), self.unnest(arrays))
@@ -113,6 +119,13 @@ impl Parser<'_> {
             let name = self.identifier()?;
             let series = Expr::call("ARRAY_SERIES", self.parenthesized_list()?);
             (name, self.unnest(vec![series]))
+        } else if let TokenKind::Word(name) = self.peek().kind.clone()
+            && is_set_function(&name)
+            && self.is_symbol(1, "(")
+        {
+            self.next();
+            let call = Expr::call(&name, self.parenthesized_list()?);
+            (name, self.unnest(vec![call]))
         } else if self.is_symbol(0, "(") && !self.is_parenthesized_query(0) {
             self.next();
             let (first, joins) = self.nested(Self::joined_sources)?;
@@ -186,6 +199,12 @@ impl Parser<'_> {
             if self.eat_keywords(&["GRACE", "PERIOD"]) { Some(self.duration()?) } else { None };
         Ok(Within { before, after, grace })
     }
+}
+
+/// Returns true for the names of the functions that can be a source, other than `UNNEST` and
+/// `GENERATE_SERIES`. The planner knows which of them exist.
+pub(super) fn is_set_function(name: &str) -> bool {
+    ["JSON_", "JSONB_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns a source with its joins as one source.

@@ -39,9 +39,10 @@ pub struct Token {
 }
 
 /// A symbol precedes the shorter ones that it starts with.
-const SYMBOLS: [&str; 34] = [
-    "!~*", "!~", "~*", "~", "^", "::", ":=", "->", "=>", "<>", "!=", "<=", ">=", "||", "(", ")",
-    "[", "]", "{", "}", ",", ".", ";", "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
+const SYMBOLS: [&str; 43] = [
+    "->>", "#>>", "#>", "#-", "@>", "<@", "?|", "?&", "&&", "!~*", "!~", "~*", "~", "^", "::",
+    ":=", "->", "=>", "<>", "!=", "<=", ">=", "||", "(", ")", "[", "]", "{", "}", ",", ".", ";",
+    "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
 ];
 
 /// Splits the input into tokens, the last of which is [`TokenKind::End`].
@@ -219,7 +220,9 @@ fn word_or_number(text: &str) -> (TokenKind, usize) {
     if let Some(exponent) = exponent(&text[integer_digits..]).filter(|_| integer_digits > 0) {
         return (TokenKind::Float, integer_digits + exponent);
     }
-    let length = text.find(|c| !is_word(c)).unwrap_or(text.len());
+    let mut length = text.find(|c| !is_word(c)).unwrap_or(text.len());
+    // The operator `@>` needs no space before it.
+    length -= usize::from(text[..length].ends_with('@') && text[length..].starts_with('>'));
     if length == integer_digits {
         return (TokenKind::Integer, integer_digits);
     }

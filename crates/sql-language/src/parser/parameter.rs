@@ -44,10 +44,23 @@ impl Placeholder {
 impl Expr {
     /// Creates a constant of the given type. A decimal keeps its own precision and scale.
     pub fn constant(value: Datum, kind: &SqlType) -> Self {
-        if value.is_null() || kind.is_nested() {
+        if value.is_null() || kind.is_nested() || *kind == SqlType::Double {
             Self::Cast(Box::new(Self::Literal(value)), kind.clone())
         } else {
             Self::Literal(value)
+        }
+    }
+
+    /// Returns the value of a [constant](Self::constant) whose literal alone would have no type,
+    /// or could be read as a decimal.
+    pub fn as_typed_constant(&self) -> Option<&Datum> {
+        let Self::Cast(inner, kind) = self else { return None };
+        match &**inner {
+            Self::Literal(value @ (Datum::Array(_) | Datum::Map(_) | Datum::Struct(_))) => {
+                Some(value)
+            }
+            Self::Literal(value @ Datum::Double(_)) if *kind == SqlType::Double => Some(value),
+            _ => None,
         }
     }
 }

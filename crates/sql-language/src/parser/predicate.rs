@@ -1,6 +1,6 @@
 //! Parses comparisons and the other predicates.
 
-use super::syntax::{Comparison, Expr, SubqueryKind};
+use super::syntax::{ANY_OF, Comparison, Expr, SubqueryKind};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
@@ -40,12 +40,17 @@ impl Parser<'_> {
         let tests_membership =
             operator == if is_all { Comparison::NotEqual } else { Comparison::Equal };
         let has_array = is_quantified && self.is_symbol(1, "(") && !self.is_parenthesized_query(1);
-        if has_array && tests_membership {
+        if has_array && (tests_membership || !self.is_ksqldb) {
             self.next();
             self.expect_symbol("(")?;
             let array = self.operand(Self::expression)?;
             self.expect_symbol(")")?;
             let is_member = match array {
+                _ if !tests_membership => {
+                    let tested = if is_all { operator.opposite() } else { operator };
+                    let symbol = Expr::Literal(Datum::string(tested.to_string()));
+                    Expr::call(ANY_OF, [left, array, symbol])
+                }
                 Expr::Array(items) if !items.is_empty() => Expr::In(Box::new(left), items),
                 array => Expr::call("IN_ARRAY", [left, array]),
             };

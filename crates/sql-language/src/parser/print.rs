@@ -2,13 +2,14 @@
 
 use std::fmt;
 
+use super::from::is_set_function;
 use super::is_plain_name;
 use super::query::unit_milliseconds;
 use super::syntax::{
-    AggregateExpr, Arithmetic, Comparison, CreateAs, Emit, Expr, FrameBound, FrameDistance,
-    FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, OrderItem, Over, Query,
-    SelectItem, SourceKind, Subquery, SubqueryKind, WindowFrame, WindowFunction, WindowKind,
-    Within,
+    ANY_OF, AggregateExpr, Arithmetic, Comparison, CreateAs, Emit, Expr, FrameBound, FrameDistance,
+    FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, OrderItem, Over, Query, SLICE,
+    SelectItem, SourceKind, Subquery, SubqueryKind, TYPE_LIMIT, WindowFrame, WindowFunction,
+    WindowKind, Within, is_operator,
 };
 use crate::datum::Datum;
 use crate::interval::Interval;
@@ -106,6 +107,14 @@ impl Expr {
             };
         match self {
             Self::Literal(Datum::String(text)) => write!(f, "'{}'", text.replace('\'', "''")),
+            Self::Literal(value @ (Datum::Json(_) | Datum::Jsonb(_))) => {
+                write!(
+                    f,
+                    "{} {}",
+                    value.base_type_name(),
+                    Self::Literal(Datum::string(value.to_string()))
+                )
+            }
             Self::Literal(value @ (Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_))) => {
                 write!(f, "'{value}'")
             }
@@ -121,6 +130,19 @@ impl Expr {
             Self::Call(name, arguments) if name == "EXTRACT" && arguments.len() == 2 => {
                 write!(f, "EXTRACT({} FROM {})", arguments[0], arguments[1])
             }
+            Self::Call(name, operands) if is_operator(name) && operands.len() == 2 => {
+                write!(f, "({} {name} {})", operands[0], operands[1])
+            }
+            Self::Call(name, parts) if name == TYPE_LIMIT => write!(f, "{}", parts[0]),
+            Self::Call(name, parts)
+                if name == ANY_OF
+                    && let [value, array, Self::Literal(operator)] = &parts[..] =>
+            {
+                write!(f, "({value} {operator} ANY ({array}))")
+            }
+            Self::Call(name, parts) if name == SLICE && parts.len() == 3 => {
+                write!(f, "{}[{}:{}]", parts[0], parts[1], parts[2])
+            }
             Self::Aggregate(call) => write!(f, "{call}"),
             Self::Over(over) => write!(f, "{over}"),
             Self::Interval(length, _) => f.write_str(&interval_literal(*length)),
@@ -130,6 +152,7 @@ impl Expr {
             Self::Lambda(names, body) if names.len() == 1 => write!(f, "{} => {body}", names[0]),
             Self::Lambda(names, body) => write!(f, "({}) => {body}", names.join(", ")),
             Self::Negate(inner) => write!(f, "-{inner}"),
+            Self::Plus(inner) if inner.is_marked_operand() => write!(f, "{inner}"),
             Self::Plus(inner) => write!(f, "+{inner}"),
             Self::Arithmetic(operator, left, right) => write!(f, "({left} {operator} {right})"),
             Self::Compare(operator, left, right) => write!(f, "({left} {operator} {right})"),
@@ -301,7 +324,10 @@ impl fmt::Display for FromSource {
         match &self.body {
             FromBody::Absent => {}
             FromBody::Named => f.write_str(&quoted(&self.name))?,
-            FromBody::Subquery(query) => query.print_nested(f)?,
+            FromBody::Subquery(query) => {
+                f.write_str(if self.is_lateral { "LATERAL " } else { "" })?;
+                query.print_nested(f)?;
+            }
             FromBody::Windows(function) => write!(f, "{function}")?,
             FromBody::Set(operator, branches) => {
                 for (index, branch) in branches.iter().enumerate() {
@@ -317,7 +343,12 @@ impl fmt::Display for FromSource {
             }
             FromBody::Unnest { arrays, has_ordinality } => {
                 let ordinality = if *has_ordinality { " WITH ORDINALITY" } else { "" };
-                write!(f, "UNNEST({}){ordinality}", list(arrays))?;
+                match &arrays[..] {
+                    [call @ Expr::Call(name, _)] if is_set_function(name) => {
+                        write!(f, "{call}{ordinality}")?;
+                    }
+                    _ => write!(f, "UNNEST({}){ordinality}", list(arrays))?,
+                }
             }
             FromBody::Joined(first, joins) => {
                 write!(f, "({first}")?;

@@ -104,6 +104,18 @@ impl Parser<'_> {
             self.position += 2;
             return Ok(SelectItem::Fields(expression));
         }
+        // After `AS`, PostgreSQL accepts any word.
+        let ends_item = [",", ")", ";"].iter().any(|symbol| self.is_symbol(2, symbol))
+            || self.is_keyword(2, "FROM");
+        if let TokenKind::Word(word) = self.peek_nth(1).kind.clone()
+            && self.is_keyword(0, "AS")
+            && !self.is_identifier(1)
+            && ends_item
+            && !self.is_ksqldb
+        {
+            self.position += 2;
+            return Ok(SelectItem::Expression(expression, Some(word)));
+        }
         let alias =
             if self.eat_keyword("AS") || self.is_alias() { Some(self.identifier()?) } else { None };
         Ok(SelectItem::Expression(expression, alias))

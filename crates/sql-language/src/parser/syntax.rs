@@ -8,6 +8,18 @@ pub use expression::*;
 
 /// The function that the operator `||` calls.
 pub const CONCATENATION: &str = "TEXTCAT";
+/// The function for `array[first:last]`. No statement can name it.
+pub const SLICE: &str = "slice of";
+/// The function for `value operator ANY (array)`, whose third argument is the operator.
+pub const ANY_OF: &str = "any of";
+/// The function that follows a cast to `VARCHAR(n)`, `SMALLINT` or `TIMESTAMP(p)`, and applies the
+/// limit in its second argument. Only PostgreSQL's language applies it.
+pub const TYPE_LIMIT: &str = "type limit";
+
+/// Returns true for the operators of JSON and arrays. Each is a call to a function of its name.
+pub fn is_operator(symbol: &str) -> bool {
+    ["->", "->>", "#>", "#>>", "#-", "@>", "<@", "?", "?|", "?&", "&&"].contains(&symbol)
+}
 
 /// The 1-based line and column of a token. All locations compare equal, so that expressions are
 /// compared by content only.
@@ -72,6 +84,8 @@ pub struct FromSource {
     pub body: FromBody,
     /// The time in `FOR SYSTEM_TIME AS OF`.
     pub as_of: Option<Expr>,
+    /// Whether a subquery can read the columns of the sources before it.
+    pub is_lateral: bool,
 }
 
 /// The relation that a [`FromSource`] reads.

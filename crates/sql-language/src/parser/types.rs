@@ -107,6 +107,11 @@ impl Parser<'_> {
             "BPCHAR" | "CHAR" | "CHARACTER" | "TEXT" => Some(SqlType::String),
             "BYTEA" => Some(SqlType::Bytes),
             "TIMESTAMPTZ" => Some(SqlType::Timestamp),
+            "DEC" | "DECIMAL" | "NUMERIC" => Some(SqlType::Numeric),
+            "INTERVAL" => Some(SqlType::Interval),
+            "JSON" => Some(SqlType::Json),
+            "JSONB" => Some(SqlType::Jsonb),
+            "UUID" => Some(SqlType::Uuid),
             _ => None,
         };
         if let Some(simple) = simple {

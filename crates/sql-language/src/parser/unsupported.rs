@@ -31,8 +31,8 @@ impl Parser<'_> {
     }
 
     pub(super) fn reject_unsupported_source(&self) -> Result<()> {
-        if self.is_next(&["LATERAL", "("]) || self.is_next(&["LATERAL", "TABLE"]) {
-            self.reject("LATERAL", "Use UNNEST, a join, or a subquery in the SELECT list.")
+        if self.is_next(&["LATERAL", "TABLE"]) {
+            self.reject("LATERAL TABLE", "Use UNNEST, or LATERAL with a subquery.")
         } else if self.is_symbol(1, "(") && self.is_keyword(2, "TABLE") {
             let construct = format!("{} outside TABLE(...)", self.peek().text.to_uppercase());
             self.reject(&construct, WINDOW_HINT)

@@ -13,9 +13,8 @@ use crate::types::WireType;
 
 /// Catalog queries call these functions for objects and properties that Ottla does not have, so they
 /// return NULL.
-const ABSENT: [&str; 12] = [
+const ABSENT: [&str; 11] = [
     "COL_DESCRIPTION",
-    "JSON_BUILD_OBJECT",
     "OBJ_DESCRIPTION",
     "PG_GET_CONSTRAINTDEF",
     "PG_GET_EXPR",
@@ -150,17 +149,6 @@ fn register_casts<'n>(
 }
 
 fn register_arrays(registry: &mut FunctionRegistry) {
-    // An array has one dimension, and an empty one has none.
-    let bound = |arguments: &[Datum], bound: usize| {
-        let exists = integer_arg(arguments, 1) == 1 && !array_arg(arguments, 0).is_empty();
-        i32::try_from(bound).ok().filter(|_| exists).map_or(Datum::Null, Datum::Integer)
-    };
-    registry.add_strict("ARRAY_LOWER", "ARRAY<T>, INTEGER", "INTEGER", move |arguments| {
-        Ok(bound(arguments, 1))
-    });
-    registry.add_strict("ARRAY_UPPER", "ARRAY<T>, INTEGER", "INTEGER", move |arguments| {
-        Ok(bound(arguments, array_arg(arguments, 0).len()))
-    });
     registry.add_table_function(
         "GENERATE_SUBSCRIPTS",
         "ARRAY<T>, INTEGER",

@@ -2,7 +2,8 @@
 //! REST clients need unique ones.
 
 use ottla_sql::parser::syntax::{
-    Expr, FromBody, FromSource, JoinForm, Query, SelectItem, SubqueryKind,
+    Expr, FromBody, FromSource, JoinForm, Query, SLICE, SelectItem, SubqueryKind, TYPE_LIMIT,
+    is_operator,
 };
 use ottla_sql::types::Column;
 
@@ -12,7 +13,8 @@ use crate::types::WireType;
 const UNNAMED: &str = "?column?";
 const GENERATED_PREFIX: &str = "KSQL_COL_";
 /// The functions that the parser substitutes for other notations, and the names of these.
-const NOTATIONS: [(&str, &str); 6] = [
+const NOTATIONS: [(&str, &str); 7] = [
+    ("COALESCE", "array"),
     ("BTRIM", "btrim"),
     ("LTRIM", "ltrim"),
     ("RTRIM", "rtrim"),
@@ -70,6 +72,7 @@ impl Labeler {
                     WireType::from_sql(kind).base.name
                 }
                 Expr::Call(name, _) if name == "NUMERIC" => "numeric",
+                Expr::Call(name, parts) if name == TYPE_LIMIT => return self.name(parts.first()?),
                 Expr::Case(..) | Expr::SimpleCase(..) => "case",
                 Expr::Interval(..) => "interval",
                 Expr::Literal(value) if value.as_i64().is_some() && !self.text.contains('$') => {
@@ -101,6 +104,10 @@ impl Labeler {
                 if name == "NUMERIC" || name.starts_with("REG") && arguments.len() == 1 =>
             {
                 self.strong_name(arguments.first()?)
+            }
+            Expr::Call(name, _) if is_operator(name) => None,
+            Expr::Call(name, parts) if name == SLICE || name == TYPE_LIMIT => {
+                self.strong_name(parts.first()?)
             }
             Expr::Call(name, _) if self.is_called(name) => Some(name.clone()),
             Expr::Call(name, _) => {

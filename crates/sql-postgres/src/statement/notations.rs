@@ -4,10 +4,10 @@
 use std::ops::Range;
 
 use ottla_sql::parser::{Token, TokenKind};
+use ottla_sql::text_form::array_elements;
 
 use super::Cursor;
 use crate::catalog;
-use crate::values::array_elements;
 
 /// The functions that SQL calls without parentheses.
 const BARE_FUNCTIONS: [&str; 4] =
@@ -175,20 +175,18 @@ impl<'t> Rewriter<'t> {
         }
     }
 
-    /// Converts a string such as `'{1,2}'`, where it can only be an array.
+    /// Converts a string such as `'{1,2}'` in a catalog query, where it can only be an array.
     fn array_literal(&self, index: usize) -> Option<String> {
         let TokenKind::Text(text) = &self.tokens[index].kind else { return None };
-        let is_cast = self.at(index + 1).is_next("::")
-            && (index + 3..index + 6).any(|brackets| self.at(brackets).is_next("[ ]"));
-        let is_quantified = self.follows(index, "ANY (") || self.follows(index, "ALL (");
-        if !is_cast && !is_quantified && !self.reads_catalog {
+        let is_typed = self.at(index + 1).is_next("::")
+            || self.follows(index, "ANY (")
+            || self.follows(index, "ALL (");
+        if is_typed || !self.reads_catalog {
             return None;
         }
         let element = |element: &Option<String>| match element {
             None => "NULL".to_owned(),
-            Some(number) if !is_cast && !is_quantified && number.parse::<i32>().is_ok() => {
-                number.clone()
-            }
+            Some(number) if number.parse::<i32>().is_ok() => number.clone(),
             Some(text) => format!("'{}'", text.replace('\'', "''")),
         };
         let elements: Vec<_> = array_elements(text)?.iter().map(element).collect();
@@ -208,9 +206,7 @@ impl<'t> Rewriter<'t> {
         }
         let is_source =
             self.level().is_in_from && (self.follows(index, ",") || self.follows(index, "FROM"));
-        let (prefix, suffix) = if cursor.is_next("ARRAY ( SELECT") {
-            ("(SELECT ARRAY_AGG(element) FROM (", " AS elements (element))")
-        } else if is_source && cursor.is_next("STRING_TO_ARRAY (") {
+        let (prefix, suffix) = if is_source && cursor.is_next("STRING_TO_ARRAY (") {
             ("UNNEST(ARRAY[STRING_TO_ARRAY(", "])")
         } else {
             let is_pattern = (self.follows(index, "LIKE") || self.follows(index, LIKE_OPERATOR))
@@ -241,10 +237,8 @@ mod tests {
                 "SELECT CAST(a AS INTEGER), (SELECT 1 AS oid);",
             ),
             ("SELECT current_user AS current_user", "SELECT current_user() AS current_user;"),
-            (
-                "SELECT '{a}', '{it''s,NULL}'::text[]",
-                "SELECT '{a}',  ARRAY['it''s', NULL]::text[];",
-            ),
+            ("SELECT '{a}' FROM t", "SELECT '{a}' FROM t;"),
+            ("SELECT '{it''s,1}' FROM pg_class", "SELECT  ARRAY['it''s', 1] FROM pg_class;"),
             ("SELECT user LIKE 'a' FROM t", "SELECT user LIKE 'a' FROM t;"),
             ("SELECT a LIKE $1 FROM pg_class", "SELECT a LIKE $1 ESCAPE '\\' FROM pg_class;"),
             (

@@ -4,9 +4,9 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use ottla_java::calendar::DAY_MS;
 use ottla_sql::datum::Datum;
 use ottla_sql::interval::Interval;
+use ottla_sql::text_form::{self, ELEMENTS_MAX};
 
-use super::parse::ELEMENTS_MAX;
-use super::{Format, numeric, text, utf8};
+use super::{Format, numeric, parse, text, utf8};
 use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
 
@@ -61,7 +61,13 @@ fn encode_scalar(value: &Datum, kind: WireType, out: &mut BytesMut) -> Option<()
         (Scalar::Int8, _) => out.put_i64(value.as_i64()?),
         (Scalar::Float8, _) => out.put_f64(value.as_f64()?),
         (Scalar::Numeric, _) => numeric::encode(&value.as_decimal()?, out)?,
-        _ => out.put_slice(text(value, kind).as_bytes()),
+        (Scalar::Uuid, Datum::String(text)) => {
+            out.put_u128(u128::from_str_radix(&text.replace('-', ""), 16).ok()?);
+        }
+        (scalar, _) => {
+            out.extend((scalar == Scalar::Jsonb).then_some(JSONB_VERSION));
+            out.put_slice(text(value, kind).as_bytes());
+        }
     }
     Some(())
 }
@@ -70,7 +76,7 @@ pub(super) fn decode(mut bytes: &[u8], kind: WireType) -> Result<Datum> {
     let value = match (kind.base.scalar, bytes) {
         _ if kind.is_array => decode_array(&mut bytes, kind.element()),
         (Scalar::Text | Scalar::Json, text) | (Scalar::Jsonb, [JSONB_VERSION, text @ ..]) => {
-            return utf8(text).map(Datum::string);
+            return parse::value(utf8(text)?, kind);
         }
         (Scalar::Bytea, _) => return Ok(Datum::Bytes(Bytes::copy_from_slice(bytes))),
         (scalar, _) => decode_scalar(&mut bytes, scalar),
@@ -97,11 +103,7 @@ fn decode_scalar(bytes: &mut &[u8], scalar: Scalar) -> Option<Datum> {
         Scalar::Float4 => Datum::Double(bytes.try_get_f32().ok()?.to_string().parse().ok()?),
         Scalar::Float8 => Datum::Double(bytes.try_get_f64().ok()?),
         Scalar::Numeric => Datum::Decimal(numeric::decode(bytes)?),
-        Scalar::Uuid => {
-            let mut text = format!("{:032x}", bytes.try_get_u128().ok()?);
-            [8, 13, 18, 23].into_iter().for_each(|index| text.insert(index, '-'));
-            Datum::string(text)
-        }
+        Scalar::Uuid => Datum::string(text_form::uuid(bytes.try_get_u128().ok()?)),
         Scalar::Date => {
             let days = bytes.try_get_i32().ok().filter(|days| *days != i32::MIN)?;
             Datum::Date(days.checked_add(EPOCH_DAYS)?)

@@ -17,7 +17,6 @@ use ottla_sql_server::connection::json_value;
 
 use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
-pub(crate) use parse::array_elements;
 pub(crate) use print::text;
 
 /// The format of a parameter or a result column.
@@ -79,20 +78,7 @@ pub(crate) fn decode(bytes: Option<&[u8]>, kind: WireType, format: Format) -> Re
         (Some(bytes), Format::Text) => parse::value(utf8(bytes)?, kind)?,
         (Some(bytes), Format::Binary) => binary::decode(bytes, kind)?,
     };
-    match &value {
-        Datum::Array(elements) if kind.base.scalar == Scalar::Numeric => {
-            let digits = elements
-                .iter()
-                .filter_map(Datum::as_decimal)
-                .map(|number| (number.precision(), u32::try_from(number.scale).unwrap_or(0)));
-            let widen = |kind: SqlType, digits| {
-                SqlType::widest_decimal(kind.precision_and_scale().unwrap_or(digits), digits)
-            };
-            let kind = SqlType::array(digits.fold(SqlType::Decimal(1, 0), widen));
-            Ok(Parameter::Bound(kind.clone(), fit(value, &kind)?))
-        }
-        _ => Ok(Parameter::Bound(kind.to_sql(), value)),
-    }
+    Ok(Parameter::Bound(kind.to_sql(), value))
 }
 
 /// Returns true for a `timestamp` parameter that would be another instant if its offset applied.
@@ -106,7 +92,7 @@ pub(crate) fn ignores_offset(bytes: Option<&[u8]>, kind: WireType, format: Forma
 /// Reads a value for a column. An offset in a timestamp applies, as it does in SQL.
 pub(crate) fn parse_for_column(text: &str, kind: &SqlType) -> Result<Expr> {
     let mut wire_type = WireType::from_sql(kind);
-    if wire_type.base.scalar == Scalar::Json {
+    if kind.is_nested() && !wire_type.is_array {
         let json = Json::parse_exact(text).ok();
         return json.and_then(|json| json_value(&json, kind)).ok_or_else(|| {
             let message = format!("{} is not JSON of the type {kind}.", excerpt(text));
@@ -133,6 +119,7 @@ pub(crate) fn assign(value: &Expr, kind: &SqlType) -> Result<Option<Expr>> {
         (Datum::Double(_) | Datum::Decimal(_), SqlType::Decimal(..)) => true,
         (Datum::Date(_), SqlType::Timestamp) | (Datum::Timestamp(_), SqlType::Date) => true,
         (Datum::Array(_), _) => wire_type.is_array,
+        (Datum::Json(_) | Datum::Jsonb(_), _) => !kind.is_json(),
         _ => false,
     };
     if !is_converted {

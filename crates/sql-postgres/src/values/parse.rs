@@ -5,21 +5,21 @@ use std::str::FromStr;
 
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::datum::Datum;
+use ottla_sql::expression::cast::convert_by;
 use ottla_sql::interval::Interval;
+use ottla_sql::rules::Rules;
 use ottla_sql::{text_form, time};
 
 use super::excerpt;
 use crate::error::{Error, Result, SqlState};
 use crate::types::{Scalar, WireType};
 
-/// Maximum number of elements in an array.
-pub(super) const ELEMENTS_MAX: usize = 100_000;
 /// Maximum length of a decimal's text. Reading it takes quadratic time.
 pub(super) const DIGITS_MAX: usize = 2000;
 
 pub(super) fn value(text: &str, kind: WireType) -> Result<Datum> {
     if kind.is_array {
-        let elements = array_elements(text).ok_or_else(|| invalid(text, kind))?;
+        let elements = text_form::array_elements(text).ok_or_else(|| invalid(text, kind))?;
         let element = |text: Option<String>| match text {
             Some(text) => value(&text, kind.element()),
             None => Ok(Datum::Null),
@@ -28,13 +28,17 @@ pub(super) fn value(text: &str, kind: WireType) -> Result<Datum> {
     }
     let trimmed = text.trim();
     let value = match kind.base.scalar {
-        Scalar::Text | Scalar::Json | Scalar::Jsonb | Scalar::Uuid => Some(Datum::string(text)),
+        Scalar::Text => Some(Datum::string(text)),
+        Scalar::Uuid => text_form::parse_uuid(text).map(Datum::string),
+        Scalar::Json | Scalar::Jsonb => {
+            convert_by(&Datum::string(text), &kind.to_sql(), Rules::Postgresql).ok()
+        }
         Scalar::Boolean => text_form::parse_boolean(trimmed).map(Datum::Boolean),
         Scalar::Int2 | Scalar::Int4 => Some(Datum::Integer(integer(trimmed, kind)?)),
         Scalar::Int8 => Some(Datum::Bigint(integer(trimmed, kind)?)),
         Scalar::Float4 | Scalar::Float8 => text_form::parse_double(trimmed).map(Datum::Double),
         Scalar::Numeric => decimal(trimmed).map(Datum::Decimal),
-        Scalar::Bytea => bytes(text).map(|bytes| Datum::Bytes(bytes.into())),
+        Scalar::Bytea => text_form::parse_bytes(text).map(|bytes| Datum::Bytes(bytes.into())),
         Scalar::Date => date(trimmed).map(Datum::Date),
         Scalar::Time => time_of_day(trimmed).map(Datum::Time),
         Scalar::Timestamp => local_timestamp(trimmed).map(Datum::Timestamp),
@@ -82,31 +86,6 @@ pub(super) fn decimal(text: &str) -> Option<Decimal> {
     Some(number.with_scale(number.scale.max(0), Rounding::Down))
 }
 
-/// Reads `\x0aff`, or text in which `\\` and `\012` are bytes.
-fn bytes(text: &str) -> Option<Vec<u8>> {
-    let number = |digits: &[u8], radix| {
-        let digit =
-            |number: u32, digit: &u8| Some(number * radix + char::from(*digit).to_digit(radix)?);
-        u8::try_from(digits.iter().try_fold(0, digit)?).ok()
-    };
-    if let Some(digits) = text.strip_prefix("\\x") {
-        let pairs = digits.as_bytes().chunks(2);
-        return pairs.map(|pair| number(pair, 16).filter(|_| pair.len() == 2)).collect();
-    }
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    loop {
-        let (byte, length) = match rest {
-            [] => return Some(bytes),
-            [b'\\', b'\\', ..] => (b'\\', 2),
-            [b'\\', ..] => (number(rest.get(1..4)?, 8)?, 4),
-            [byte, ..] => (*byte, 1),
-        };
-        bytes.push(byte);
-        rest = &rest[length..];
-    }
-}
-
 /// Splits a text into a complete date and the rest. A short year would be ambiguous.
 fn split_date(text: &str) -> Option<(&str, &str)> {
     let (date, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, ""));
@@ -140,37 +119,4 @@ fn local_timestamp(text: &str) -> Option<i64> {
 fn timestamp(text: &str) -> Option<i64> {
     split_date(text)?;
     time::parse_timestamp(text)
-}
-
-/// Splits an array with one dimension, such as `{a,"b c",NULL}`.
-pub(crate) fn array_elements(text: &str) -> Option<Vec<Option<String>>> {
-    let content = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();
-    let mut elements = Vec::new();
-    if content.is_empty() {
-        return Some(elements);
-    }
-    let mut characters = content.chars().peekable();
-    while elements.len() < ELEMENTS_MAX {
-        while characters.next_if(char::is_ascii_whitespace).is_some() {}
-        let is_quoted = characters.next_if_eq(&'"').is_some();
-        let is_content = |next: &char| *next != '"' && (is_quoted || !"{},".contains(*next));
-        let mut element = String::new();
-        while let Some(next) = characters.next_if(is_content) {
-            element.push(if next == '\\' { characters.next()? } else { next });
-        }
-        if is_quoted {
-            characters.next()?;
-            while characters.next_if(char::is_ascii_whitespace).is_some() {}
-            elements.push(Some(element));
-        } else {
-            let element = Some(element.trim_ascii_end()).filter(|element| !element.is_empty())?;
-            elements.push((!element.eq_ignore_ascii_case("null")).then(|| element.to_owned()));
-        }
-        match characters.next() {
-            None => return Some(elements),
-            Some(',') => {}
-            Some(_) => return None,
-        }
-    }
-    None
 }

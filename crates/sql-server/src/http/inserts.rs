@@ -343,11 +343,14 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
         (Json::Number(number), SqlType::Integer) => number.parse::<i32>().is_ok(),
         (Json::Number(number), SqlType::Bigint) => number.parse::<i64>().is_ok(),
         (Json::Number(number), SqlType::Double) => number.parse().is_ok_and(f64::is_finite),
-        (Json::Number(text) | Json::String(text), SqlType::Decimal(..)) => {
+        (_, SqlType::Json | SqlType::Jsonb) => true,
+        (Json::Number(text) | Json::String(text), SqlType::Decimal(..) | SqlType::Numeric) => {
             Decimal::parse(text.trim()).is_some()
         }
         (Json::String(_), kind) => {
-            kind.is_temporal() || matches!(kind, SqlType::String | SqlType::Bytes)
+            kind.is_temporal()
+                || kind.is_text_in_ksqldb()
+                || matches!(kind, SqlType::String | SqlType::Bytes)
         }
         (Json::Array(elements), SqlType::Array(kind)) => {
             elements.iter().all(|element| fits(element, kind))
@@ -387,6 +390,12 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
         (Json::Number(number) | Json::String(number), Some(SqlType::Decimal(_, scale))) => {
             let number = Decimal::parse(number.trim()).map(|number| rounded(&number, *scale));
             literal(number.map_or(Datum::Null, Datum::Decimal))
+        }
+        (Json::Number(number) | Json::String(number), Some(SqlType::Numeric)) => {
+            literal(Decimal::parse(number.trim()).map_or(Datum::Null, Datum::Decimal))
+        }
+        (_, Some(SqlType::Json | SqlType::Jsonb)) => {
+            literal(Datum::Json(format!("{value:#}").into()))
         }
         (Json::Boolean(value), _) => literal(Datum::Boolean(*value)),
         (Json::Number(number), _) => {

@@ -7,10 +7,11 @@ use ottla_sql::Engine;
 use ottla_sql::engine::StatementPlan;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::rules::Language;
 use ottla_sql::undeclared::InferredSource;
 
-use super::infer_sources;
 use super::push::run_blocking;
+use super::undeclared::infer_sources_for;
 use super::views::AwaitedViews;
 use super::warnings::Warning;
 use crate::error::ApiError;
@@ -40,7 +41,9 @@ pub(crate) async fn prepare(
     let names: Vec<_> = expanded.sources().collect();
     let is_inferred = |name: &str| session.inferred.iter().any(|input| input.source.name == name);
     let unknown: Vec<_> = names.iter().copied().filter(|name| !is_inferred(name)).collect();
-    let inferred = infer_sources(server, session, &unknown).await?;
+    // A query of an undeclared topic is never a pull query, so the requested language has no effect.
+    let language = metastore.engine.language(query, Language::Postgresql);
+    let inferred = infer_sources_for(server, session, &unknown, language).await?;
     session.inferred.extend(inferred);
     let permit = Permit::for_query(server, session, query)?;
     let mut notices = Notices::for_inferred(&session.inferred);

@@ -94,7 +94,13 @@ impl Encoder {
         let id = text(&result.id);
         let head = match response_format {
             ResponseFormat::Objects => {
-                let schema = text(column_list(&result.columns));
+                // ksqlDB's client parses the schema, and requires the precision of a `DECIMAL`.
+                let declarable = |column: &Column| Column {
+                    kind: column.kind.replace(&|kind| *kind == SqlType::Numeric, &SqlType::Double),
+                    ..column.clone()
+                };
+                let columns: Vec<_> = result.columns.iter().map(declarable).collect();
+                let schema = text(column_list(&columns));
                 object([("header", object([("queryId", id), ("schema", schema)]))])
             }
             ResponseFormat::Protobuf => {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
 use ottla_sql::engine::{TopicFilter, TopicSize};
+use ottla_sql::rules::Language;
 use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
 
 use crate::error::{ApiError, SERVER_ERROR};
@@ -25,6 +26,16 @@ pub(crate) async fn infer_sources(
     server: &Server,
     session: &Session,
     names: &[&str],
+) -> Result<Vec<InferredSource>, ApiError> {
+    infer_sources_for(server, session, names, Language::Postgresql).await
+}
+
+/// Like [`infer_sources`], with the types of a language.
+pub(super) async fn infer_sources_for(
+    server: &Server,
+    session: &Session,
+    names: &[&str],
+    language: Language,
 ) -> Result<Vec<InferredSource>, ApiError> {
     let metastore = server.metastore();
     let is_declared = |name: &str| {
@@ -49,7 +60,7 @@ pub(crate) async fn infer_sources(
             replicas: topics[topic].replicas,
             is_compacted: is_compacted(server, topic).await?,
         };
-        sources.push(Box::pin(infer_source(server, &engine, name, description)).await?);
+        sources.push(Box::pin(infer_source(server, &engine, name, description, language)).await?);
     }
     Ok(sources)
 }
@@ -97,13 +108,14 @@ async fn infer_source(
     engine: &Engine,
     name: &str,
     topic: TopicDescription,
+    language: Language,
 ) -> Result<InferredSource, ApiError> {
     let config = super::consumer_config(server, &engine.client_config())?;
     let sample = sampling::read_sample(config, &topic.name).await?;
     let schemas = Arc::clone(&engine.schemas);
     let name = name.to_owned();
     super::push::run_blocking(move || {
-        InferredSource::new(&name, &topic, sample, &*schemas).map_err(|error| {
+        InferredSource::new(&name, &topic, sample, &*schemas, language).map_err(|error| {
             let message = format!("Cannot infer the columns of topic '{}': {error}", topic.name);
             ottla_sql::Error::new(message)
         })

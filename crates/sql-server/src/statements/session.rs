@@ -70,7 +70,7 @@ pub(crate) struct Session {
     /// Replaces the server's functions for the running `SELECT`.
     pub functions: Option<Arc<FunctionRegistry>>,
     /// Whether the client accepts intervals, instead of their text.
-    pub keeps_intervals: bool,
+    pub keeps_types: bool,
 }
 
 /// Rejects a statement that overrides a setting, unless the server allows that.
@@ -217,7 +217,7 @@ impl Session {
         if let Some(functions) = &self.functions {
             engine.functions = Arc::clone(functions);
         }
-        engine.keeps_intervals = self.keeps_intervals;
+        engine.keeps_types = self.keeps_types;
         request_property
     }
 

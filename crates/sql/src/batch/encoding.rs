@@ -2,11 +2,12 @@
 //!
 //! Keys are stored, so their canonical form must never change. At any depth, `-0.0` becomes `0.0`,
 //! every NaN becomes [`CANONICAL_NAN`], and a decimal gets the lowest scale that holds it exactly
-//! and is at least the scale of its type. An interval becomes its length in milliseconds.
+//! and is at least the scale of its type, or 0 in a `NUMERIC` or a `JSONB`. An interval becomes its length in milliseconds.
 
 use super::{IntegerKind, ValueRef, Vector};
 use crate::datum::Datum;
 use crate::interval::Interval;
+use crate::numeric;
 use crate::stored::{self, tag};
 use crate::types::SqlType;
 
@@ -40,6 +41,9 @@ pub(super) fn write_value(value: ValueRef<'_>, out: &mut Vec<u8>) {
 #[inline]
 pub(super) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec<u8>) {
     let is_canonical = match (value, kind) {
+        (ValueRef::Decimal(number), SqlType::Numeric) => {
+            return write_value(ValueRef::Decimal(number.trimmed()), out);
+        }
         (ValueRef::Null | ValueRef::Integer(..) | ValueRef::String(_), _) => true,
         (ValueRef::Decimal(number), SqlType::Decimal(_, scale)) => {
             *scale == u32::from(number.scale)
@@ -61,6 +65,8 @@ fn canonical(value: &Datum, kind: &SqlType) -> Datum {
             let exact = (lowest..).find_map(|scale| number.with_exact_scale(scale));
             Datum::Decimal(exact.expect("a number is exact at its own scale and above"))
         }
+        (Datum::Decimal(number), SqlType::Numeric) => Datum::Decimal(numeric::trimmed(number)),
+        (Datum::Jsonb(document), _) => Datum::jsonb(document.canonical()),
         (Datum::Interval(length), _) => Datum::Interval(Interval::from_ms(length.length_ms())),
         (Datum::Array(elements), SqlType::Array(kind)) => {
             Datum::array(elements.iter().map(|element| canonical(element, kind)))

@@ -2,7 +2,7 @@
 //! that rows use.
 
 use super::{IntegerKind, SmallDecimal, ValueRef};
-use crate::expression::operators::{calculate_double, evaluate_comparison, satisfies};
+use crate::expression::operators::{checked_double, evaluate_comparison, satisfies};
 use crate::parser::syntax::{Arithmetic, Comparison};
 use crate::rules::Rules;
 use crate::time::DAY;
@@ -26,7 +26,10 @@ pub(super) fn calculate(
             ValueRef::Integer(IntegerKind::Integer, result.into())
         }
         (SqlType::Double, ..) => {
-            ValueRef::Double(calculate_double(operator, as_double(left)?, as_double(right)?))
+            ValueRef::Double(checked_double(operator, as_double(left)?, as_double(right)?).ok()?)
+        }
+        (SqlType::Numeric, ..) => {
+            ValueRef::Decimal(calculate_decimal(operator, as_decimal(left)?, as_decimal(right)?)?)
         }
         (SqlType::Decimal(precision, scale), ..) => {
             let result = calculate_decimal(operator, as_decimal(left)?, as_decimal(right)?)?;
@@ -49,6 +52,7 @@ pub(super) fn convert(value: ValueRef<'_>, kind: &SqlType) -> Option<ValueRef<'s
             ValueRef::Integer(Timestamp, days * DAY)
         }
         (_, SqlType::Double) if is_exact_number => ValueRef::Double(as_double(value)?),
+        (_, SqlType::Numeric) if is_exact_number => ValueRef::Decimal(as_decimal(value)?),
         (_, SqlType::Decimal(precision, scale)) if is_exact_number => {
             ValueRef::Decimal(as_decimal(value)?.fit(*precision, *scale)?)
         }

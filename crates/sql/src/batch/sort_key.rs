@@ -8,6 +8,9 @@
 //!   inverted if the number is negative
 //! - strings: each UTF-8 byte plus 1 (plus 8 for `EE` and `EF` in UTF-16 order), and then 0
 //! - bytes: each byte, with `00` written as `00 FF`, and then `00 00`
+//! - JSON: its text as a string
+//! - JSONB: the rank of its type, and then a scalar's value, or the number of an array's elements
+//!   or an object's members as an integer, followed by the elements or the keys and values
 //! - nested values: the elements, the keys and values, or the fields, and then 0
 //!
 //! No encoding is a prefix of another, so inverting all bits gives the descending order.
@@ -16,6 +19,7 @@ use ottla_java::decimal::Decimal;
 
 use super::ValueRef;
 use crate::datum::Datum;
+use crate::jsonb::Jsonb;
 use crate::rules::Collation;
 
 const END: u8 = 0;
@@ -24,8 +28,13 @@ const PRESENT: u8 = 2;
 const HIGHEST_NULL: u8 = 3;
 
 /// Appends bytes that sort as the value does among the values of its type. NULL is the lowest value.
-pub fn write_sort_value(value: &Datum, is_descending: bool, out: &mut Vec<u8>) {
-    write(value.into(), is_descending, false, Collation::Utf16, out);
+pub fn write_sort_value(
+    value: &Datum,
+    is_descending: bool,
+    collation: Collation,
+    out: &mut Vec<u8>,
+) {
+    write(value.into(), is_descending, false, collation, out);
 }
 
 pub(super) fn write(
@@ -62,6 +71,8 @@ fn write_other(value: &Datum, has_highest_nulls: bool, collation: Collation, out
         Datum::Decimal(Decimal { unscaled, scale }) => {
             write_decimal(&unscaled.to_string(), *scale, out);
         }
+        Datum::Json(text) => write_string(text, collation, out),
+        Datum::Jsonb(document) => write_document(document, true, out),
         Datum::Bytes(bytes) => {
             for byte in bytes {
                 out.push(*byte);
@@ -82,6 +93,27 @@ fn write_other(value: &Datum, has_highest_nulls: bool, collation: Collation, out
             write_list(fields.iter().map(|(_, value)| value), has_highest_nulls, collation, out)
         }
         _ => unreachable!("`ValueRef` has a variant for every other type"),
+    }
+}
+
+fn write_document(document: &Jsonb, is_outermost: bool, out: &mut Vec<u8>) {
+    out.push(document.rank(is_outermost));
+    match document {
+        Jsonb::Null => {}
+        Jsonb::Boolean(value) => out.push((*value).into()),
+        Jsonb::Number(number) => write_decimal(&number.unscaled.to_string(), number.scale, out),
+        Jsonb::String(text) => write_string(text, Collation::CodePoint, out),
+        Jsonb::Array(elements) => {
+            write_integer(elements.len() as i64, out);
+            elements.iter().for_each(|element| write_document(element, false, out));
+        }
+        Jsonb::Object(members) => {
+            write_integer(members.len() as i64, out);
+            for (key, value) in members.iter() {
+                write_string(key, Collation::CodePoint, out);
+                write_document(value, false, out);
+            }
+        }
     }
 }
 

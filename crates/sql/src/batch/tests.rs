@@ -197,9 +197,9 @@ fn sort_keys_have_the_order_of_the_values() {
         for (_, kind) in columns().iter().cycle().take(3000) {
             let values = [(); 2].map(|()| random_value(&rng, kind, true));
             let is_descending = rng.one_in(2);
-            let [left, right] = values
-                .each_ref()
-                .map(|value| written(|out| write_sort_value(value, is_descending, out)));
+            let [left, right] = values.each_ref().map(|value| {
+                written(|out| write_sort_value(value, is_descending, Collation::Utf16, out))
+            });
             let ordering = if is_descending { right.cmp(&left) } else { left.cmp(&right) };
             assert_eq!(ordering, values[0].cmp(&values[1]), "{values:?}");
             assert!(left == right || !left.starts_with(&right), "{values:?}");

@@ -16,7 +16,7 @@ pub enum ValueRef<'a> {
     Double(f64),
     Decimal(SmallDecimal),
     String(&'a str),
-    /// Bytes, an interval, a large decimal or a nested value.
+    /// Bytes, an interval, a large decimal, a JSON document or a nested value.
     Other(&'a Datum),
 }
 
@@ -63,6 +63,8 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
             Datum::String(text) => Self::String(text),
             Datum::Bytes(_)
             | Datum::Interval(_)
+            | Datum::Json(_)
+            | Datum::Jsonb(_)
             | Datum::Array(_)
             | Datum::Map(_)
             | Datum::Struct(_) => Self::Other(value),
@@ -96,7 +98,7 @@ impl IntegerKind {
 }
 
 /// The number `unscaled * 10^-scale`, for decimals that fit in 64 bits.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct SmallDecimal {
     pub unscaled: i64,
     pub scale: u8,
@@ -115,6 +117,15 @@ impl SmallDecimal {
         let unscaled = self.unscaled_at(scale)?;
         let digits = unscaled.unsigned_abs().checked_ilog10().map_or(0, |log| log + 1);
         (digits <= precision).then_some(Self { unscaled, scale })
+    }
+
+    /// Removes the trailing zeros after the decimal point.
+    #[inline]
+    pub(super) fn trimmed(mut self) -> Self {
+        while self.scale > 0 && self.unscaled % 10 == 0 {
+            self = Self { unscaled: self.unscaled / 10, scale: self.scale - 1 };
+        }
+        self
     }
 
     /// Returns the nearest double, or `None` if one division cannot compute it.

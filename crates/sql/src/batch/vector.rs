@@ -28,6 +28,8 @@ enum Values {
         scale: u8,
         unscaled: Vec<i64>,
     },
+    /// Decimals that each have their own scale.
+    Numerics(Vec<SmallDecimal>),
     /// Row `i` is `text[offsets[i]..offsets[i + 1]]`.
     Strings {
         text: String,
@@ -55,7 +57,8 @@ impl Vector {
             SqlType::Decimal(_, scale) if let Ok(scale) = u8::try_from(*scale) => {
                 Values::Decimals { scale, unscaled: Vec::with_capacity(rows) }
             }
-            SqlType::String => {
+            SqlType::Numeric => Values::Numerics(Vec::with_capacity(rows)),
+            SqlType::String | SqlType::Uuid => {
                 let mut offsets = Vec::with_capacity(rows + 1);
                 offsets.push(0);
                 Values::Strings { text: String::new(), offsets }
@@ -153,6 +156,7 @@ impl Vector {
             Values::Decimals { scale, unscaled } => {
                 ValueRef::Decimal(SmallDecimal { unscaled: unscaled[row], scale: *scale })
             }
+            Values::Numerics(numbers) => ValueRef::Decimal(numbers[row]),
             Values::Strings { text, offsets } => {
                 ValueRef::String(&text[offsets[row]..offsets[row + 1]])
             }
@@ -188,6 +192,7 @@ impl Vector {
             {
                 unscaled.push(number.unscaled);
             }
+            (Values::Numerics(numbers), ValueRef::Decimal(number)) => numbers.push(number),
             (Values::Strings { text, offsets }, ValueRef::String(added)) => {
                 text.push_str(added);
                 offsets.push(text.len());
@@ -205,6 +210,7 @@ impl Vector {
                 numbers.resize(rows, 0);
             }
             Values::Doubles(numbers) => numbers.resize(rows, 0.0),
+            Values::Numerics(numbers) => numbers.resize(rows, SmallDecimal::default()),
             Values::Strings { text, offsets } => {
                 offsets.resize(rows + 1, text.len());
                 text.truncate(offsets[rows]);
@@ -248,6 +254,7 @@ impl Vector {
         let values = match &self.values {
             Values::Strings { text, offsets } => text.len() + size_of_val(&offsets[..]),
             Values::Datums { datums, heap_bytes } => heap_bytes + size_of_val(&datums[..]),
+            Values::Numerics(numbers) => size_of_val(&numbers[..]),
             _ => self.len() * size_of::<i64>(),
         };
         self.nulls.len() + values

@@ -36,7 +36,7 @@ impl Engine {
             settings: &self.settings,
             rules: self.context.rules,
             statement_time: None,
-            keeps_intervals: false,
+            keeps_types: false,
         }
     }
 
@@ -45,7 +45,7 @@ impl Engine {
         Planner {
             rules: language.rules(),
             statement_time: Some((self.function_context.now)()),
-            keeps_intervals: self.keeps_intervals,
+            keeps_types: self.keeps_types,
             ..self.planner()
         }
     }

@@ -247,7 +247,8 @@ pub(super) fn widens_to(from: &SqlType, to: &SqlType) -> bool {
         SqlType::Integer => Some(1),
         SqlType::Bigint => Some(2),
         SqlType::Decimal(..) => Some(3),
-        SqlType::Double => Some(4),
+        SqlType::Numeric => Some(4),
+        SqlType::Double => Some(5),
         _ => None,
     };
     let are_decimals = matches!((from, to), (SqlType::Decimal(..), SqlType::Decimal(..)));

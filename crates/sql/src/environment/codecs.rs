@@ -10,7 +10,7 @@ use super::serdes::{CodecSerde, windowed};
 use crate::catalog::Source;
 use crate::formats::codec::{CodecRef, Layout, codec};
 use crate::formats::json_text::{InferredJsonCodec, JsonCodec};
-use crate::formats::{Format, FormatKind, INFERRED};
+use crate::formats::{Format, FormatKind, INFERRED, INFERRED_EXACTLY};
 use crate::limits::RecordLimits;
 use crate::processing_errors::ProcessingError;
 use crate::types::{Column, SqlType};
@@ -50,11 +50,17 @@ impl QueryEnvironment {
     /// Returns the codec for a source's values.
     pub fn value_codec(&self, source: &Source) -> Result<CodecRef> {
         let format = &source.format;
-        if format.value.property(INFERRED).is_some() {
+        if let Some(inference) = format.value.property(INFERRED) {
             let environment = self.clone();
             let report = Box::new(move |message| environment.report(message, None));
             let columns = pairs(source.value());
-            return Ok(Arc::new(InferredJsonCodec::new(&columns, &format.topic, report)));
+            let is_lenient = inference != INFERRED_EXACTLY;
+            return Ok(Arc::new(InferredJsonCodec::new(
+                &columns,
+                &format.topic,
+                is_lenient,
+                report,
+            )));
         }
         let subject = format!("{}-value", format.topic);
         let layout = Layout {

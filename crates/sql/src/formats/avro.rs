@@ -15,11 +15,11 @@ use ottla_registry::model::{LogicalType, Meaning};
 use ottla_registry::schema::avro::binary::TopLevelBytes;
 use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 
-use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::reader_schema::EarlierVersions;
-use super::registered::{datum_to_row, row_to_datum, writer_schema};
+use super::registered::{VARIABLE_DECIMAL, datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
+use super::{Format, INFERRED_SCHEMA_ID};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
@@ -31,6 +31,9 @@ use unions::Resolution;
 
 /// Default name of the Avro record for values.
 pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+
+const SCHEMA_CHANGED: &str = "The topic's schema has changed since the query inferred its columns. \
+    Run the query again, and for a view use CREATE OR REPLACE MATERIALIZED VIEW.";
 
 pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
     AvroSchema::parse(&schema.text, &schema.dependencies, false).map_err(|error| error.to_string())
@@ -94,6 +97,28 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
         SqlType::Bigint => json::text("long"),
         SqlType::Double => json::text("double"),
         SqlType::String | SqlType::Interval => json::text("string"),
+        SqlType::Uuid => Json::object([
+            ("type", json::text("string")),
+            ("connect.name", json::text("io.debezium.data.Uuid")),
+            ("logicalType", json::text("uuid")),
+        ]),
+        SqlType::Json | SqlType::Jsonb => Json::object([
+            ("type", json::text("string")),
+            ("connect.name", json::text("io.debezium.data.Json")),
+        ]),
+        SqlType::Numeric => {
+            let field = |(name, kind)| {
+                Json::object([("name", json::text(name)), ("type", json::text(kind))])
+            };
+            Json::object([
+                ("type", json::text("record")),
+                ("name", json::text(VARIABLE_DECIMAL)),
+                // A schema may define each full name only once.
+                ("namespace", json::text(name)),
+                ("fields", Json::Array([("scale", "int"), ("value", "bytes")].map(field).into())),
+                ("connect.name", json::text(format!("io.debezium.data.{VARIABLE_DECIMAL}"))),
+            ])
+        }
         SqlType::Bytes => json::text("bytes"),
         SqlType::Decimal(precision, scale) => Json::object([
             ("type", json::text("bytes")),
@@ -138,6 +163,8 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
 struct ReaderSchema {
     schema: AvroSchema,
     resolution: Option<Arc<Resolution>>,
+    /// If the schema is later than the columns, which were inferred, the columns that it has lost.
+    lost_columns: Option<Vec<usize>>,
 }
 
 /// Codec for the `AVRO` format.
@@ -151,6 +178,8 @@ pub struct AvroCodec {
     earlier: Option<AvroSchema>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
+    /// See [`INFERRED_SCHEMA_ID`].
+    inferred_id: Option<u32>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,
 }
@@ -175,6 +204,7 @@ impl AvroCodec {
             writer,
             earlier: earlier.and_then(|schema| parse(&schema).ok()),
             write_error,
+            inferred_id: format.property(INFERRED_SCHEMA_ID).and_then(|id| id.parse().ok()),
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
@@ -185,11 +215,20 @@ impl AvroCodec {
         if let Some(reader) = readers.get(&id) {
             return Ok(reader.clone());
         }
-        let schema = parse(&find(&*self.schemas, id)?)?;
+        let registered = find(&*self.schemas, id)?;
+        let schema = parse(&registered)?;
         let latest = self.writer.as_ref().map_or(&schema, |(_, latest)| latest);
         let current = self.earlier.as_ref().unwrap_or(latest);
         let resolution = unions::resolve(&schema, current, &self.columns, self.is_unwrapped);
-        let reader = Arc::new(ReaderSchema { schema, resolution });
+        let is_lost = |index: &usize| {
+            let name = &self.columns[*index].0;
+            matches!(schema.kind(schema.root()), Kind::Record(..))
+                && !unions::has_field(&schema, schema.root(), name)
+                && !resolution.as_ref().is_some_and(|resolution| resolution.is_renamed(name))
+        };
+        let is_later = self.inferred_id.is_some_and(|inferred| registered.id > inferred);
+        let lost_columns = is_later.then(|| (0..self.columns.len()).filter(is_lost).collect());
+        let reader = Arc::new(ReaderSchema { schema, resolution, lost_columns });
         readers.insert(id, reader.clone());
         Ok(reader)
     }
@@ -235,7 +274,16 @@ impl Codec for AvroCodec {
         let resolution = reader.resolution.as_deref();
         let value = decode(&reader.schema, resolution, framed.data(), self.top_level_bytes)?;
         let mut budget = Budget::for_input(bytes.len());
-        datum_to_row(value, &self.columns, is_used, self.is_unwrapped, self.encoding, &mut budget)
+        let (columns, encoding) = (&self.columns, self.encoding);
+        let row = datum_to_row(value, columns, is_used, self.is_unwrapped, encoding, &mut budget);
+        let Some(lost_columns) = &reader.lost_columns else { return row };
+        let row = match lost_columns.iter().find(|index| is_used(**index)) {
+            Some(index) => {
+                Err(format!("The record has no field for the column {}", columns[*index].0))
+            }
+            None => row,
+        };
+        row.map_err(|error| format!("{error}. {SCHEMA_CHANGED}"))
     }
 }
 

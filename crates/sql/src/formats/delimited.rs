@@ -197,7 +197,7 @@ fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
         SqlType::Timestamp => {
             Datum::Timestamp(text.parse().ok().or_else(|| time::parse_timestamp(text))?)
         }
-        _ => return None,
+        _ => exact::convert(&Datum::string(text), kind).ok()?,
     })
 }
 

@@ -6,6 +6,7 @@ use ottla_java::decimal::Decimal;
 
 use crate::datum::Datum;
 use crate::expression::cast;
+use crate::numeric;
 use crate::time::DAY;
 use crate::types::SqlType;
 
@@ -17,6 +18,13 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
         (SqlType::Decimal(precision, scale), _) => {
             let fit = |number: Decimal| decimal(&number, *precision, *scale);
             number(value).and_then(fit).or_else(|| shortest_float(value).and_then(fit))
+        }
+        (SqlType::Numeric, _) => {
+            let number = value
+                .as_f64()
+                .filter(|_| matches!(value, Datum::Double(_)))
+                .map_or_else(|| number(value), numeric::shortest);
+            number.and_then(|number| numeric::checked(number).ok()).map(Datum::Decimal)
         }
         (SqlType::Double, Datum::Double(_)) => Some(value.clone()),
         (SqlType::Double, Datum::String(text)) => parse_double(text),

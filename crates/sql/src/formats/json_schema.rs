@@ -211,7 +211,13 @@ fn type_schema(kind: &SqlType) -> Json {
         SqlType::Integer => simple("integer", "int32"),
         SqlType::Bigint => simple("integer", "int64"),
         SqlType::Double => simple("number", "float64"),
-        SqlType::String | SqlType::Interval => simple("string", "string"),
+        SqlType::String | SqlType::Interval | SqlType::Uuid => simple("string", "string"),
+        SqlType::Numeric => Json::object([("type", json::text("number"))]),
+        // Any value but null, which is the other branch.
+        SqlType::Json | SqlType::Jsonb => {
+            let kinds = ["object", "array", "string", "number", "boolean"];
+            Json::object([("type", Json::Array(kinds.map(json::text).into()))])
+        }
         SqlType::Bytes => simple("string", "bytes"),
         SqlType::Date => logical("integer", "int32", "Date"),
         SqlType::Time => logical("integer", "int32", "Time"),

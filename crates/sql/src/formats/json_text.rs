@@ -1,5 +1,6 @@
 //! The `JSON` format.
 
+mod documents;
 mod flat;
 mod inferred;
 mod scanner;
@@ -25,10 +26,10 @@ use super::codec::{Codec, read_despite_encoding};
 use super::exact;
 use super::infer::{are_union_fields, union_field_index};
 use crate::batch::{ValueRef, Vector};
-use crate::datum::{Datum, Row};
+use crate::datum::{Datum, Row, heap_bytes};
 use crate::json::Json;
-use crate::time;
 use crate::types::SqlType;
+use crate::{numeric, time};
 
 /// Initial buffer capacity for each column of a serialized row.
 const COLUMN_BYTES: usize = 32;
@@ -268,6 +269,7 @@ fn value_to_json(value: &Datum) -> Json {
         Datum::Date(number) | Datum::Time(number) => Json::Number(number.to_string()),
         Datum::Timestamp(number) => Json::Number(number.to_string()),
         Datum::String(_) | Datum::Bytes(_) | Datum::Interval(_) => Json::String(value.to_string()),
+        Datum::Json(_) | Datum::Jsonb(_) => documents::embedded(value),
         Datum::Array(elements) => Json::Array(elements.iter().map(value_to_json).collect()),
         Datum::Map(entries) => Json::Object(
             entries.iter().map(|(key, value)| (key.to_string(), value_to_json(value))).collect(),
@@ -351,9 +353,19 @@ impl<'a> Reader<'a> {
             }
             _ => {
                 self.budget.spend(value.as_str().map_or(0, str::len))?;
-                self.scalar(value, kind).ok_or_else(|| mismatch(value, kind))?
+                let scalar = self.scalar(value, kind).ok_or_else(|| mismatch(value, kind))?;
+                self.spend_expansion(&scalar)?;
+                scalar
             }
         })
+    }
+
+    /// Counts a value that can be much larger than its text, as `1e9999` is.
+    fn spend_expansion(&mut self, value: &Datum) -> Result<(), String> {
+        if matches!(value, Datum::Decimal(_) | Datum::Jsonb(_)) {
+            self.budget.spend(heap_bytes(value))?;
+        }
+        Ok(())
     }
 
     /// Returns a value for each branch of a union, which is null unless the branch holds `value`.
@@ -415,6 +427,11 @@ impl<'a> Reader<'a> {
             (SqlType::Decimal(precision, scale), _) => {
                 exact::decimal(&self.number(value)?, *precision, *scale)
             }
+            (SqlType::Numeric, _) => numeric::checked(self.number(value)?).ok().map(Datum::Decimal),
+            (SqlType::Json | SqlType::Jsonb, _) => documents::read(value, kind),
+            (SqlType::Uuid | SqlType::Interval, Json::String(text)) => {
+                exact::convert(&Datum::string(text), kind).ok()
+            }
             (SqlType::Bytes, Json::String(text)) => {
                 STANDARD.decode(text).ok().map(|bytes| Datum::Bytes(bytes.into()))
             }
@@ -439,8 +456,12 @@ impl JsonTarget for Branch<'_> {
             SqlType::Integer | SqlType::Bigint => JsonShape::Integer,
             SqlType::Date | SqlType::Time | SqlType::Timestamp => JsonShape::Integer,
             SqlType::Double => JsonShape::Double,
-            SqlType::Decimal(..) => JsonShape::Decimal,
-            SqlType::String | SqlType::Interval => JsonShape::Text,
+            SqlType::Decimal(..) | SqlType::Numeric => JsonShape::Decimal,
+            SqlType::String
+            | SqlType::Interval
+            | SqlType::Uuid
+            | SqlType::Json
+            | SqlType::Jsonb => JsonShape::Text,
             SqlType::Bytes => JsonShape::Base64,
             SqlType::Array(element) => JsonShape::Array(Self(element)),
             SqlType::Map(_, value) => JsonShape::Map(Self(value)),

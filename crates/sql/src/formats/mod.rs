@@ -111,6 +111,11 @@ pub const NULLABLE: &str = "nullableRepresentation";
 pub(crate) const LEGACY_BYTES: &str = "legacyBytes";
 /// Format property: the `JSON` columns were inferred from a sample, so other data is reported.
 pub(crate) const INFERRED: &str = "inferred";
+/// The value of [`INFERRED`] if a value must fit its column. Release 0.4.0 stored `true`.
+pub(crate) const INFERRED_EXACTLY: &str = "exact";
+/// Format property: the ID of the Avro schema from which an undeclared topic's columns were
+/// inferred. A record with a later schema must still have the columns that are used.
+pub(crate) const INFERRED_SCHEMA_ID: &str = "inferredSchemaId";
 /// The setting that gives new streams and tables the [`Format::has_legacy_bytes`] encoding.
 pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
 

@@ -109,6 +109,7 @@ fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {
             Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
         }
         SqlType::Bytes => Datum::Bytes(bytes.clone()),
+        SqlType::Uuid => exact::convert(&Datum::string(exact::text(bytes)?), kind)?,
         _ => Datum::string(exact::text(bytes)?),
     })
 }

@@ -17,6 +17,7 @@ use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
+use crate::functions::to_jsonb;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
 use crate::version::PlanVersion;
@@ -31,6 +32,16 @@ pub(super) fn decimal(unscaled: BigInt, scale: i32) -> Datum {
         return Datum::string(format!("{unscaled}E{}", -i64::from(scale)));
     }
     Datum::Decimal(Decimal::new(unscaled, scale))
+}
+
+/// The record or message in which Debezium writes a decimal that has its own scale. Connect's sinks
+/// and Iceberg tables understand it.
+pub(super) const VARIABLE_DECIMAL: &str = "VariableScaleDecimal";
+
+/// Returns the fields of a [`VARIABLE_DECIMAL`].
+pub(super) fn variable_decimal(number: &Decimal) -> Datum {
+    let digits = Datum::Bytes(number.unscaled.to_signed_bytes_be().into());
+    Datum::Struct([("scale".into(), Datum::Integer(number.scale)), ("value".into(), digits)].into())
 }
 
 /// Returns the name of a column that holds an entire key or value.
@@ -305,6 +316,16 @@ pub(super) fn adapt(
             let elements =
                 elements.iter().map(|value| adapt(value.clone(), element, encoding, budget));
             Datum::Array(elements.collect::<std::result::Result<_, _>>()?)
+        }
+        (Datum::Struct(ref fields), _)
+            if kind.is_decimal()
+                && let (Some(Datum::Integer(scale)), Some(Datum::Bytes(digits))) =
+                    (member(fields, "scale"), member(fields, "value")) =>
+        {
+            exact::convert(&decimal(BigInt::from_signed_bytes_be(digits), *scale), kind)?
+        }
+        (value, _) if kind.is_json() && value.as_str().is_none() => {
+            exact::convert(&Datum::jsonb(to_jsonb(&value)?), kind)?
         }
         (value @ (Datum::Struct(_) | Datum::Map(_) | Datum::Array(_)), kind)
             if *kind != SqlType::String =>

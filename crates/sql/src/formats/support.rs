@@ -29,6 +29,7 @@ fn check_columns(format: &Format, columns: &[&Column]) -> Result<()> {
                         | SqlType::Bigint
                         | SqlType::Double
                         | SqlType::String
+                        | SqlType::Uuid
                         | SqlType::Bytes
                 )
             };
@@ -105,8 +106,16 @@ pub fn check(format: &Format, columns: &[&Column], is_unwrapped: bool) -> Result
     })
 }
 
-/// Rejects keys that contain maps, because the serialized order of map entries is not defined.
+/// Rejects the keys whose equal values can be serialized differently: the order of a map's entries
+/// is not defined, and 1.5 equals 1.50.
 pub fn check_key(columns: &[&Column]) -> Result<()> {
+    if let Some(Column { name, kind, .. }) = columns.iter().find(|key| key.kind.has_spellings()) {
+        refuse!(
+            FeatureNotSupported,
+            "The key column `{name}` cannot have the type {kind}, whose equal values can be written \
+             differently. Use a STRING, or a DECIMAL with a precision and a scale."
+        );
+    }
     let has_map = |column: &&&Column| column.kind.any(&|kind| matches!(kind, SqlType::Map(..)));
     let Some(column) = columns.iter().find(has_map) else { return Ok(()) };
     refuse!(

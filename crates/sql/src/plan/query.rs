@@ -447,7 +447,7 @@ impl Planner<'_> {
                 .map(|argument| self.compile(&relation.columns, &names.to_internal(argument)))
                 .collect::<Result<Vec<_>>>()?;
             let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
-            let function = self.functions.resolve_table_function(name, &kinds)?;
+            let function = self.functions.resolve_table_function(name, &kinds, self.rules)?;
             let arguments = typed
                 .into_iter()
                 .zip(function.arguments)

@@ -8,8 +8,16 @@ use crate::datum::Datum;
 use crate::parser::syntax::{Comparison, Expr};
 
 /// Functions that return a different value on each call without arguments.
-const VOLATILE_FUNCTIONS: [&str; 7] =
-    ["CURRENT_DATE", "CURRENT_TIME", "NOW", "RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"];
+const VOLATILE_FUNCTIONS: [&str; 8] = [
+    "CURRENT_DATE",
+    "CURRENT_TIME",
+    "GEN_RANDOM_UUID",
+    "NOW",
+    "RANDOM",
+    "UNIX_DATE",
+    "UNIX_TIMESTAMP",
+    "UUID",
+];
 
 /// Returns the columns that the expressions read.
 pub(super) fn columns_of<'e>(

@@ -285,9 +285,8 @@ fn join_keys(
 /// its conversion can map two values to one.
 fn equated_column(graph: &Graph<'_>, operand: Operand) -> ColumnId {
     match (&graph.columns[operand.column].kind, &graph.columns[operand.converted].kind) {
-        (SqlType::Bigint | SqlType::Decimal(16.., _), SqlType::Double) | (SqlType::String, _) => {
-            operand.converted
-        }
+        (SqlType::Bigint | SqlType::Decimal(16.., _) | SqlType::Numeric, SqlType::Double)
+        | (SqlType::String, _) => operand.converted,
         _ => operand.column,
     }
 }

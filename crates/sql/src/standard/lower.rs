@@ -364,7 +364,12 @@ impl PlanBuilder<'_> {
         let groups: Vec<_> = (0..columns.len()).collect();
         self.nodes.push(Node {
             key: Some(groups.clone()),
-            operation: Operation::Aggregate(Aggregate { groups, calls: Vec::new(), window: None }),
+            operation: Operation::Aggregate(Aggregate {
+                groups,
+                calls: Vec::new(),
+                window: None,
+                keeps_spellings: false,
+            }),
             inputs: vec![input],
             columns,
             kind: SourceKind::Table,

@@ -247,6 +247,9 @@ pub struct Aggregate {
     pub calls: Vec<AggregateCall>,
     /// The input of an aggregate with windows is a stream.
     pub window: Option<Windowing>,
+    /// Whether a grouping value is written as one of the group's rows writes it, and not in the
+    /// canonical form of its key.
+    pub keeps_spellings: bool,
 }
 
 /// How time divides and closes the groups of an aggregate.

@@ -48,7 +48,7 @@ fn with_planner<T>(run: impl FnOnce(&Planner<'_>) -> T) -> T {
     }
     let Engine { catalog, functions, settings, .. } = &engine;
     run(&Planner {
-        keeps_intervals: false,
+        keeps_types: false,
         catalog,
         functions,
         settings,

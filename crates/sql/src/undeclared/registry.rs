@@ -13,7 +13,7 @@ use super::names::{KEY_COLUMN, VALUE_COLUMN, columns_for_schema};
 use super::sample::{Payloads, SchemaUse};
 use crate::error::{Error, Result};
 use crate::formats::registered::{check_distinct, infer, uppercase_fields};
-use crate::formats::{FULL_SCHEMA_NAME, Format, FormatKind, support};
+use crate::formats::{FULL_SCHEMA_NAME, Format, FormatKind, INFERRED_SCHEMA_ID, support};
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, Columns, SqlType};
 use crate::version::PlanVersion;
@@ -69,7 +69,16 @@ pub(super) fn value(
     };
     let kind = first.format_kind();
     let origin = format!("{kind}, from the schema registry");
-    let layout = ValueLayout { format: kind.into(), columns, is_unwrapped, origin };
+    let mut format = Format::from(kind);
+    // A topic with several types of record has columns that each type lacks.
+    if kind == FormatKind::Avro && others.iter().all(|other| other.schema.id == first.schema.id) {
+        let subject = format!("{topic}-value");
+        let latest = schemas.latest(&subject).filter(|latest| latest.id == first.schema.id);
+        format
+            .properties
+            .extend(latest.map(|schema| (INFERRED_SCHEMA_ID.to_owned(), schema.id.to_string())));
+    }
+    let layout = ValueLayout { format, columns, is_unwrapped, origin };
     Ok(Some(layout).filter(|layout| !layout.columns.is_empty()))
 }
 

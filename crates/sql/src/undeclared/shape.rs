@@ -1,6 +1,6 @@
 //! Finds the narrowest SQL types that hold a set of JSON objects.
 //!
-//! Values that have no common type are a `STRING`, which accepts any JSON. Fields are ordered by
+//! Values that have no common type are `JSONB`, which accepts any JSON. Fields are ordered by
 //! their first position in the topic, so the order in which partitions are read has no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,13 +13,11 @@ use crate::types::{Columns, SqlType};
 const FIELDS_MAX: usize = 10_000;
 /// Maximum number of columns.
 const COLUMNS_MAX: usize = 1000;
-/// A nested object with more distinct fields is probably a map, and becomes a `STRING`.
+/// A nested object with more distinct fields is probably a map, and becomes `JSONB`.
 const STRUCT_FIELDS_MAX: usize = 200;
-/// Arrays and objects below this level become a `STRING`.
+/// Arrays and objects below this level become `JSONB`.
 const DEPTH_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 1024;
-/// The precision for integers that exceed a `BIGINT`.
-const WIDE_INTEGER_DIGITS: u32 = 38;
 
 /// The fields of the objects that have been added.
 #[derive(Default)]
@@ -34,18 +32,13 @@ enum Shape {
     #[default]
     Unknown,
     Boolean,
-    Number(NumberKind),
+    Integer,
+    /// Numbers of which at least one is no `BIGINT`.
+    Number,
     Array(Box<Shape>),
     Object(Object),
     Text,
-}
-
-/// Each kind holds the values of the kinds before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum NumberKind {
-    Bigint,
-    WideInteger,
-    Double,
+    Mixed,
 }
 
 #[derive(Default)]
@@ -111,10 +104,12 @@ impl Observer<'_> {
         shape.merge(match value {
             Json::Null => Shape::Unknown,
             Json::Boolean(_) => Shape::Boolean,
-            Json::Number(digits) => Shape::Number(NumberKind::from_digits(digits)),
+            Json::Number(digits) if digits.parse::<i64>().is_ok() => Shape::Integer,
+            Json::Number(_) => Shape::Number,
+            Json::String(_) => Shape::Text,
             Json::Array(_) if depth <= DEPTH_MAX => Shape::Array(Box::default()),
             Json::Object(_) if depth <= DEPTH_MAX => Shape::Object(Object::default()),
-            _ => Shape::Text,
+            _ => Shape::Mixed,
         });
         match shape {
             Shape::Array(element_shape) => {
@@ -125,7 +120,7 @@ impl Observer<'_> {
             Shape::Object(object) => {
                 self.add_members(object, value.members(), depth);
                 if object.fields.len() > STRUCT_FIELDS_MAX {
-                    *shape = Shape::Text;
+                    *shape = Shape::Mixed;
                 }
             }
             _ => {}
@@ -137,9 +132,12 @@ impl Shape {
     /// Widens the shape so that it also holds the values of `other`.
     fn merge(&mut self, other: Self) {
         match (&mut *self, other) {
-            (_, Self::Unknown) | (Self::Boolean, Self::Boolean) => {}
+            (_, Self::Unknown)
+            | (Self::Boolean, Self::Boolean)
+            | (Self::Text, Self::Text)
+            | (Self::Integer | Self::Number, Self::Integer) => {}
             (Self::Unknown, other) => *self = other,
-            (Self::Number(kind), Self::Number(other)) => *kind = other.max(*kind),
+            (Self::Integer | Self::Number, Self::Number) => *self = Self::Number,
             (Self::Array(element), Self::Array(other)) => element.merge(*other),
             (Self::Object(object), Self::Object(other)) => {
                 object.ambiguous.extend(other.ambiguous);
@@ -147,35 +145,20 @@ impl Shape {
                     merge_field(&mut object.fields, name, field);
                 }
             }
-            _ => *self = Self::Text,
+            _ => *self = Self::Mixed,
         }
     }
 
     fn into_type(self) -> SqlType {
         match self {
-            Self::Unknown | Self::Text => SqlType::String,
+            Self::Unknown | Self::Mixed => SqlType::Jsonb,
+            Self::Text => SqlType::String,
             Self::Boolean => SqlType::Boolean,
-            Self::Number(NumberKind::Bigint) => SqlType::Bigint,
-            Self::Number(NumberKind::WideInteger) => SqlType::Decimal(WIDE_INTEGER_DIGITS, 0),
-            Self::Number(NumberKind::Double) => SqlType::Double,
+            Self::Integer => SqlType::Bigint,
+            Self::Number => SqlType::Numeric,
             Self::Array(element) => SqlType::array(element.into_type()),
-            Self::Object(object) if object.fields.is_empty() => SqlType::String,
+            Self::Object(object) if object.fields.is_empty() => SqlType::Jsonb,
             Self::Object(object) => SqlType::Struct(object.into_fields(|_| false)),
-        }
-    }
-}
-
-impl NumberKind {
-    fn from_digits(text: &str) -> Self {
-        let digits = text.trim_start_matches('-');
-        if text.parse::<i64>().is_ok() {
-            Self::Bigint
-        } else if digits.len() <= WIDE_INTEGER_DIGITS as usize
-            && digits.bytes().all(|digit| digit.is_ascii_digit())
-        {
-            Self::WideInteger
-        } else {
-            Self::Double
         }
     }
 }

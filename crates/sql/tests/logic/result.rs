@@ -1,8 +1,8 @@
 //! Formats, sorts and hashes a query's rows, to compare them with the lines of a file.
 
-use jiff::Timestamp;
 use md5::{Digest, Md5};
 use ottla_sql::datum::{Datum, Row};
+use ottla_sql::text_form;
 
 use crate::script::{ExpectedRows, Sort};
 
@@ -64,26 +64,7 @@ fn format_value(value: &Datum, letter: char, fractions: Fractions) -> String {
         }
         ('R', Some(number)) => format!("{number:.3}"),
         _ if value.as_str() == Some("") => "(empty)".to_owned(),
-        _ => postgres_text(value),
-    }
-}
-
-/// Formats a value as PostgreSQL does, except that the elements of an array are never quoted.
-fn postgres_text(value: &Datum) -> String {
-    let format_time = |time_ms: i64, template: &str| {
-        let time = Timestamp::from_millisecond(time_ms).expect("the year has four digits");
-        time.strftime(template).to_string()
-    };
-    match value {
-        Datum::Null => "NULL".to_owned(),
-        Datum::Boolean(true) => "t".to_owned(),
-        Datum::Boolean(false) => "f".to_owned(),
-        Datum::Time(time_ms) => format_time(i64::from(*time_ms), "%H:%M:%S%.f"),
-        Datum::Timestamp(time_ms) => format_time(*time_ms, "%Y-%m-%d %H:%M:%S%.f"),
-        Datum::Array(elements) => {
-            let elements: Vec<_> = elements.iter().map(postgres_text).collect();
-            format!("{{{}}}", elements.join(","))
-        }
-        _ => value.to_string(),
+        _ if value.is_null() => "NULL".to_owned(),
+        _ => text_form::text(value).into_owned(),
     }
 }

@@ -131,7 +131,7 @@ fn constant_that_equals_several_keys_is_not_looked_up() {
         ("doubles WHERE k = 1", true),
         ("doubles WHERE k = 0", false),
         ("longs WHERE k = 9007199254740992", true),
-        ("longs WHERE k = 9007199254740992e0", false),
+        ("longs WHERE k = 9007199254740992::DOUBLE", false),
     ] {
         let plan = plan_select(&engine, &format!("SELECT n FROM {condition};"), Postgresql);
         let Ok(SelectPlan::Store(pull)) = plan else { panic!("{condition} reads no store") };

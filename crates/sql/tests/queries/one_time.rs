@@ -74,7 +74,7 @@ fn pull_query_with_a_disabled_limit_clause_is_rejected() {
 
 #[test]
 fn type_that_grows_with_each_subquery_is_rejected() {
-    for expression in ["x * x", "ARRAY[ARRAY[ARRAY[x]]]", "STRUCT(a := x, b := x)"] {
+    for expression in ["ARRAY[ARRAY[ARRAY[x]]]", "STRUCT(a := x, b := x)"] {
         let levels: Vec<_> =
             (0..40).map(|n| format!("q{} AS (SELECT {expression} x FROM q{n})", n + 1)).collect();
         let select = format!("WITH q0 AS (SELECT 1.5 x), {} SELECT x FROM q40;", levels.join(", "));

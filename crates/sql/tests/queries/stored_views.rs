@@ -63,7 +63,10 @@ fn stored_view_has_a_note_if_its_text_has_another_meaning() {
     };
     let changed = [
         ("SELECT page FROM (SELECT page || 'x' AS page FROM clicks) t", "to ||, so"),
-        ("SELECT page, ROUND(AVG(user_id)) AS r FROM clicks GROUP BY page", "CREATE OR REPLACE"),
+        (
+            "SELECT page, ROUND(AVG(user_id::DOUBLE)) AS r FROM clicks GROUP BY page",
+            "CREATE OR REPLACE",
+        ),
         ("SELECT page FROM clicks WHERE page LIKE 'a\\_'", "DROP MATERIALIZED VIEW R;"),
         ("SELECT page FROM clicks ORDER BY user_id LIMIT 3", "the order of NULL"),
     ];

@@ -1,9 +1,10 @@
-//! The checks that precede a call: of its constant arguments, and of the memory that it needs.
+//! Checks the constant arguments of a call and the memory that it needs, and finds the type that
+//! its constants give it.
 
-use super::{format, regex, to_char};
+use super::{extract, format, regex, rounding, to_char};
 use crate::datum::{Datum, ELEMENT_BYTES, heap_bytes};
 use crate::functions::growth::Growth;
-use crate::functions::{self, string_arg};
+use crate::functions::{self, array_arg, string_arg};
 use crate::types::SqlType;
 
 /// Checks the constant argument with this index. `constants` has `None` for the other arguments.
@@ -15,6 +16,7 @@ pub fn check_constant(
 ) -> Result<(), String> {
     let Some(value) = constants[index] else { return Ok(()) };
     match (function, index, value.as_str()) {
+        ("DATE_PART", 0, Some(name)) => crate::time::field(name).map(drop),
         ("FORMAT", 0, Some(template)) => format::check_template(template),
         ("TO_CHAR", 1, Some(template)) => {
             kinds[0].as_ref().map_or(Ok(()), |kind| to_char::check_template(kind, template))
@@ -36,10 +38,32 @@ pub fn growth(function: &str) -> Option<Growth> {
             let elements = heap_bytes(&a[0]) / ELEMENT_BYTES;
             elements.saturating_mul(string_arg(a, 1).len() + string_arg(a, 2).len())
         },
+        "ARRAY_REPLACE" => |a| array_arg(a, 0).len().saturating_mul(heap_bytes(&a[2])),
         "FORMAT" => format::growth,
+        "JSONB_PRETTY" => |a| match &a[0] {
+            Datum::Jsonb(document) => document.size() / 4 * document.depth(),
+            _ => 0,
+        },
         "REGEXP_REPLACE" => regex::replace_growth,
         "REGEXP_SPLIT_TO_ARRAY" => regex::split_growth,
         "STRING_TO_ARRAY" => return functions::growth::growth("SPLIT"),
         _ => return functions::growth::growth(function),
     })
+}
+
+/// Returns the type to which a call's `numeric` result is converted, if a constant fixes its scale.
+pub fn fixed_type(
+    function: &str,
+    constants: &[Option<&Datum>],
+    kinds: &[Option<SqlType>],
+) -> Option<SqlType> {
+    match (function, constants) {
+        ("ROUND" | "TRUNC", [_, Some(places)]) => {
+            rounding::rounded_type(kinds[0].as_ref(), places.as_i64()?)
+        }
+        ("EXTRACT", [Some(field), _]) => {
+            Some(extract::field_type(field.as_str()?, kinds[1].as_ref()))
+        }
+        _ => None,
+    }
 }

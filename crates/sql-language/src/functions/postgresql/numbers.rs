@@ -6,28 +6,59 @@ use ottla_java::decimal::Decimal;
 
 use crate::datum::Datum;
 use crate::functions::{CallResult, FunctionRegistry, decimal_arg, double_arg, integer_arg};
+use crate::numeric::{self, DIVISION_BY_ZERO, NumericResult};
 use crate::types::SqlType;
 
 type DoubleResult = Result<f64, &'static str>;
 
-const DIVISION_BY_ZERO: &str = "Division by zero";
+/// The function for `GENERATE_SERIES` in `FROM`.
+const SERIES: &str = "ARRAY_SERIES";
+const SERIES_LENGTH_MAX: i64 = 1_000_000;
 const RADIANS_PER_DEGREE: f64 = PI / 180.0;
 
-pub(super) fn register(functions: &mut FunctionRegistry) {
+pub(super) fn register(functions: &mut FunctionRegistry, shared: &FunctionRegistry) {
+    functions.scalar.insert(SERIES.to_owned(), shared.scalar[SERIES].clone());
+    for params in ["DECIMAL, DECIMAL", "DECIMAL, DECIMAL, DECIMAL"] {
+        functions.add_strict(SERIES, params, "ARRAY<NUMERIC>", series);
+    }
     register_floating_point(functions);
     register_integers(functions);
-    let quotient_type = |kinds: &[Option<SqlType>]| {
-        let (precision, scale) = kinds[0].as_ref()?.precision_and_scale()?;
-        let (_, divisor_scale) = kinds[1].as_ref()?.precision_and_scale()?;
-        Some(SqlType::Decimal((precision + divisor_scale).saturating_sub(scale).max(1), 0))
-    };
-    functions.add_with_result_rule("DIV", "DECIMAL, DECIMAL", quotient_type, |a| {
-        let quotient = truncated_quotient(&decimal_arg(a, 0), &decimal_arg(a, 1));
-        Ok(Datum::Decimal(quotient.ok_or(DIVISION_BY_ZERO)?))
-    });
+    register_exact(functions);
     for params in ["DOUBLE, DOUBLE, DOUBLE, INTEGER", "DECIMAL, DECIMAL, DECIMAL, INTEGER"] {
         functions.add_strict("WIDTH_BUCKET", params, "INTEGER", width_bucket);
     }
+}
+
+fn register_exact(functions: &mut FunctionRegistry) {
+    let common_log = |number: &Decimal| numeric::log(&Decimal::new(10, 0), number);
+    let unary: [(&str, fn(&Decimal) -> NumericResult); 6] = [
+        ("EXP", numeric::exp),
+        ("LN", numeric::ln),
+        ("LOG", common_log),
+        ("LOG10", common_log),
+        ("SQRT", numeric::sqrt),
+        ("TRIM_SCALE", |number| Ok(numeric::trimmed(number))),
+    ];
+    for (name, function) in unary {
+        functions.add_strict(name, "DECIMAL", "NUMERIC", move |a| {
+            function(&decimal_arg(a, 0)).map(Datum::Decimal)
+        });
+    }
+    let binary: [(&str, fn(&Decimal, &Decimal) -> NumericResult); 3] = [
+        ("DIV", |a, b| numeric::checked(truncated_quotient(a, b).ok_or(DIVISION_BY_ZERO)?)),
+        ("LOG", numeric::log),
+        ("POWER", numeric::power),
+    ];
+    for (name, function) in binary {
+        functions.add_strict(name, "DECIMAL, DECIMAL", "NUMERIC", move |a| {
+            function(&decimal_arg(a, 0), &decimal_arg(a, 1)).map(Datum::Decimal)
+        });
+    }
+    functions
+        .add_strict("SCALE", "DECIMAL", "INTEGER", |a| Ok(Datum::Integer(decimal_arg(a, 0).scale)));
+    functions.add_strict("MIN_SCALE", "DECIMAL", "INTEGER", |a| {
+        Ok(Datum::Integer(numeric::trimmed(&decimal_arg(a, 0)).scale))
+    });
 }
 
 fn register_floating_point(functions: &mut FunctionRegistry) {
@@ -47,13 +78,21 @@ fn register_floating_point(functions: &mut FunctionRegistry) {
         ("TAN", |x| in_domain(x, x.tan())),
     ];
     for (name, function) in unary {
-        functions.add_strict(name, "DOUBLE", "DOUBLE", move |a| {
-            Ok(Datum::Double(function(double_arg(a, 0))?))
-        });
+        // PostgreSQL converts an integer to a double rather than to a decimal.
+        for kind in ["DOUBLE", "INTEGER", "BIGINT"] {
+            functions.add_strict(name, kind, "DOUBLE", move |a| {
+                Ok(Datum::Double(function(double_arg(a, 0))?))
+            });
+        }
     }
-    let binary: [(&str, fn(f64, f64) -> DoubleResult); 2] = [("LOG", logarithm), ("POWER", power)];
-    for (name, function) in binary {
-        functions.add_strict(name, "DOUBLE, DOUBLE", "DOUBLE", move |a| {
+    let binary: [(&str, &str, fn(f64, f64) -> DoubleResult); 3] = [
+        // PostgreSQL lacks this overload.
+        ("LOG", "DOUBLE, DOUBLE", logarithm),
+        ("POWER", "DOUBLE, DOUBLE", power),
+        ("POWER", "BIGINT, BIGINT", power),
+    ];
+    for (name, params, function) in binary {
+        functions.add_strict(name, params, "DOUBLE", move |a| {
             Ok(Datum::Double(function(double_arg(a, 0), double_arg(a, 1))?))
         });
     }
@@ -146,6 +185,22 @@ fn gcd(left: i128, right: i128) -> i128 {
 fn truncated_quotient(dividend: &Decimal, divisor: &Decimal) -> Option<Decimal> {
     let multiple = dividend.minus(&dividend.remainder(divisor)?);
     multiple.divided_by(divisor, 0)
+}
+
+fn series(arguments: &[Datum]) -> CallResult {
+    let [start, end] = [0, 1].map(|index| decimal_arg(arguments, index));
+    let step = arguments.get(2).and_then(Datum::as_decimal).unwrap_or_else(|| Decimal::new(1, 0));
+    let steps = truncated_quotient(&end.minus(&start), &step);
+    let steps = steps.ok_or("GENERATE_SERIES step cannot be zero")?;
+    if end != start && (end < start) != step.is_negative() {
+        return Ok(Datum::array([]));
+    }
+    let digits = i64::from(start.plus(&step).precision().max(end.precision()));
+    if steps > Decimal::new(SERIES_LENGTH_MAX * 40 / digits.max(40), 0) {
+        return Err("GENERATE_SERIES has too many elements".to_owned());
+    }
+    let numbers = std::iter::successors(Some(start), |number| Some(number.plus(&step)));
+    Ok(Datum::array(numbers.take(steps.to_bigint() as usize + 1).map(Datum::Decimal)))
 }
 
 fn width_bucket(arguments: &[Datum]) -> CallResult {

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::datum::Datum;
-use crate::functions::documents::parse_document;
-use crate::functions::strings::{count, length, position, slice};
+use crate::functions::strings::{length, position, slice};
 use crate::functions::text::replace;
 use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
-use crate::json::Json;
 use crate::text_form;
 
 const NEGATIVE_LENGTH: &str = "The length of a substring must not be negative";
@@ -35,12 +33,6 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         match u32::try_from(code).ok().and_then(char::from_u32) {
             None | Some('\0') => Err(format!("{code} is not a valid character number")),
             Some(character) => Ok(Datum::string(character.to_string())),
-        }
-    });
-    functions.add_strict("JSON_ARRAY_LENGTH", "STRING", "INTEGER", |a| {
-        match parse_document(string_arg(a, 0)) {
-            Some(Json::Array(elements)) => Ok(count(elements.len())),
-            _ => Err("The text is not a JSON array".to_owned()),
         }
     });
 }

@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn plans_with_unknown_parts_are_rejected_by_name() {
         let text = plan().to_json().to_string();
-        for (known, unknown) in [("AVRO", "CBOR"), ("DATE", "INTERVAL"), ("HOPPING", "CALENDAR")] {
+        for (known, unknown) in [("AVRO", "CBOR"), ("DATE", "POINT"), ("HOPPING", "CALENDAR")] {
             let json = Json::parse_exact(text.replacen(known, unknown, 1)).expect("JSON");
             let error = StatementPlan::from_json(&json).expect_err(unknown);
             assert!(error.contains(unknown), "{error}");

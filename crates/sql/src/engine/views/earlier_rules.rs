@@ -7,7 +7,8 @@ use crate::datum::Datum;
 use crate::functions::FunctionRegistry;
 use crate::parser::quoted;
 use crate::parser::syntax::{
-    CONCATENATION, Expr, FromBody, FromSource, OrderItem, Query, SourceKind,
+    AggregateExpr, Arithmetic, CONCATENATION, Expr, FromBody, FromSource, OrderItem, Query,
+    SourceKind, TYPE_LIMIT,
 };
 use crate::types::SqlType;
 
@@ -73,14 +74,17 @@ impl<'q> Changes<'q> {
     fn part(&mut self, part: &'q Expr) {
         let construct = match part {
             Expr::Subquery(subquery) => return self.query(&subquery.query),
-            Expr::Aggregate(call) => return self.order(&call.order_by),
-            Expr::Over(over) => return self.order(&over.order_by),
+            Expr::Aggregate(call) => return self.call(call, &call.order_by),
+            Expr::Over(over) => return self.call(&over.call, &over.order_by),
             Expr::Call(name, _) if name == CONCATENATION => "||",
+            Expr::Call(name, _) if name == TYPE_LIMIT => "CAST",
             Expr::Call(name, _) if self.functions.differs_in_postgresql(name) => name,
             Expr::Cast(
                 _,
                 SqlType::Boolean | SqlType::Integer | SqlType::Bigint | SqlType::String,
             ) => "CAST",
+            Expr::Literal(Datum::Double(_)) => "a literal with an exponent",
+            Expr::Arithmetic(Arithmetic::Divide, ..) => "the division of decimals",
             Expr::Like(_, pattern, None) => match &**pattern {
                 Expr::Literal(Datum::String(text)) if !text.contains('\\') => return,
                 _ => "LIKE",
@@ -92,6 +96,13 @@ impl<'q> Changes<'q> {
             _ => return,
         };
         self.found.insert(construct);
+    }
+
+    fn call(&mut self, call: &'q AggregateExpr, order: &[OrderItem]) {
+        if self.functions.differs_in_postgresql(&call.name) {
+            self.found.insert(&call.name);
+        }
+        self.order(order);
     }
 
     fn order(&mut self, items: &[OrderItem]) {

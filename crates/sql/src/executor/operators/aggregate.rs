@@ -10,6 +10,9 @@ mod groups;
 pub(super) mod kernels;
 pub(super) mod layout;
 mod partial;
+mod ranked;
+mod spelling;
+mod statistics;
 #[cfg(test)]
 mod tests;
 mod value_list;
@@ -67,10 +70,12 @@ pub(crate) fn single(
 }
 
 /// Splits a persistent query's aggregation. Returns `None` for a table, for windows without
-/// [`Slices`], and for functions whose state can grow or depends on the order of the rows.
+/// [`Slices`], and for functions whose state can grow or depends on the order of the rows, as the
+/// spelling of a distinct value does.
 pub(crate) fn two_phase(aggregate: &Aggregate, input: &Node, output: &Node) -> Option<TwoPhase> {
     let layout = Arc::new(Layout::new(aggregate, input, output, QueryMode::Persistent));
-    if layout.has_retractions || layout.other_functions() > 0 {
+    let has_spellings = layout.distinct_sets.iter().any(|set| set.keeps_spellings);
+    if layout.has_retractions || layout.other_functions() > 0 || has_spellings {
         return None;
     }
     let slices = match &layout.windows {
@@ -87,7 +92,8 @@ pub(crate) fn two_phase(aggregate: &Aggregate, input: &Node, output: &Node) -> O
 /// Returns an operator that emits the rows of each session with its bounds, when it closes.
 pub(super) fn session_rows(windows: Windows, partition: &[usize], node: &Node) -> OperatorFactory {
     let window = Some(Windowing::Function(windows));
-    let sessions = Aggregate { groups: partition.to_vec(), calls: Vec::new(), window };
+    let sessions =
+        Aggregate { groups: partition.to_vec(), calls: Vec::new(), window, keeps_spellings: false };
     // Only timers emit the rows, so the operator runs in the same way in every mode.
     let layout = Arc::new(Layout::new(&sessions, node, node, QueryMode::Persistent));
     Arc::new(move || Box::new(WindowedAggregate::with_session_rows(&layout)))
@@ -138,7 +144,8 @@ impl Operator for GroupAggregate {
             return self.groups.ensure_global_result(context, batch.times[0]);
         }
         // `SELECT DISTINCT` over a stream does not need to count duplicates.
-        let skips_duplicates = self.layout.calls.is_empty() && !self.layout.has_retractions;
+        let skips_duplicates =
+            self.layout.calls.len() == self.layout.spelled_groups && !self.layout.has_retractions;
         let mut key = Vec::new();
         for row in 0..batch.len() {
             key.clear();

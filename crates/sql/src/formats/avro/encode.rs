@@ -10,7 +10,7 @@ use ottla_registry::schema::avro::binary::{TopLevelBytes, begin_block, write_cou
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::exact;
-use super::super::registered::{check_members, member};
+use super::super::registered::{VARIABLE_DECIMAL, check_members, member, variable_decimal};
 use super::super::text_encoding::TextEncoding;
 use super::{decimal_scale, meaning, unions};
 use crate::datum::Datum;
@@ -108,6 +108,11 @@ fn encode(
                 encode(schema, *value_id, &value, encoding, out)?;
             }
             out.push(0);
+        }
+        (kind @ Kind::Record(..), Datum::Decimal(number))
+            if kind.simple_name() == VARIABLE_DECIMAL =>
+        {
+            encode(schema, id, &variable_decimal(number), encoding, out)?;
         }
         (Kind::Record(_, record), Datum::Struct(fields)) => {
             let has_field = |name: &str| unions::has_field(schema, id, name);

@@ -40,6 +40,12 @@ impl Resolution {
         self.parts.get(index)?.as_deref()
     }
 
+    /// Returns true if a column is read from a record's field that has another name.
+    pub(super) fn is_renamed(&self, column: &str) -> bool {
+        let mut substitutes = self.substitutes.iter();
+        substitutes.any(|(name, value)| **name == *column && matches!(value, Substitute::Field(_)))
+    }
+
     fn from_parts(parts: Vec<Option<Arc<Self>>>) -> Option<Arc<Self>> {
         parts.iter().any(Option::is_some).then(|| Arc::new(Self { parts, ..Self::default() }))
     }

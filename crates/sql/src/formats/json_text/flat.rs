@@ -168,6 +168,7 @@ fn borrow<'a>(token: Token<'a>, kind: &SqlType) -> Option<ValueRef<'a>> {
         }
         (Token::Boolean(value), SqlType::Boolean) => ValueRef::boolean(value),
         (Token::Number(number, _), SqlType::Double) => ValueRef::Double(number.to_double()?),
+        (Token::Number(number, _), SqlType::Numeric) => ValueRef::Decimal(number),
         (Token::Number(number, _), SqlType::Decimal(precision, scale)) => {
             ValueRef::Decimal(number.fit(*precision, *scale)?)
         }

@@ -1,8 +1,8 @@
 //! Reads JSON objects whose columns were inferred from a sample.
 //!
-//! The user did not choose these columns, so nothing may be lost silently, and a wrong guess must
-//! not cost a row. A field without a column is reported once. A value that does not fit its column
-//! is NULL and is reported. Only a record that is not a JSON object is unreadable.
+//! The user did not choose these columns, so nothing may be lost silently. A field without a column
+//! is reported once. A record is unreadable if a value that is used does not fit its column. For a
+//! view that release 0.4.0 stored, such a value is NULL and is reported.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use super::{JsonCodec, Reader, Scales};
 use crate::datum::{Datum, Row};
 use crate::formats::codec::Codec;
 use crate::json::Json;
-use crate::types::SqlType;
+use crate::types::{SqlType, quoted};
 
 /// The start of the message about a field that has no column.
 const UNKNOWN_FIELD: &str = "The inferred columns lack the field ";
@@ -40,6 +40,7 @@ pub(crate) struct InferredJsonCodec {
     json: JsonCodec,
     columns: Fields,
     topic: String,
+    reads_unfit_as_null: bool,
     report: Box<dyn Fn(String) + Send + Sync>,
     reported_fields: Mutex<BTreeSet<String>>,
 }
@@ -69,6 +70,7 @@ impl InferredJsonCodec {
     pub fn new(
         columns: &[(String, SqlType)],
         topic: &str,
+        reads_unfit_as_null: bool,
         report: Box<dyn Fn(String) + Send + Sync>,
     ) -> Self {
         let mut json = JsonCodec::new(columns.to_vec(), false);
@@ -77,6 +79,7 @@ impl InferredJsonCodec {
             json,
             columns: Fields::new(columns),
             topic: topic.to_owned(),
+            reads_unfit_as_null,
             report,
             reported_fields: Mutex::default(),
         }
@@ -145,6 +148,10 @@ impl Target {
         }
     }
 
+    fn is_number(&self) -> bool {
+        matches!(self, Self::Scalar(kind) if kind.is_numeric())
+    }
+
     fn type_name(&self) -> &'static str {
         match self {
             Self::Struct(_) => "STRUCT",
@@ -178,7 +185,6 @@ impl<'a> Document<'a> {
         Ok(values.into_iter().map(Option::unwrap_or_default).collect())
     }
 
-    /// Fails only if the document exceeds the decoding limit.
     fn read_value(&mut self, value: &'a Json, target: &Target) -> Result<Datum, String> {
         self.scalars.budget.spend_values(1)?;
         let converted = match (target, value) {
@@ -200,14 +206,28 @@ impl<'a> Document<'a> {
             (Target::Scalar(kind), _) => self.scalars.scalar(value, kind),
             _ => None,
         };
-        if converted.is_none() {
-            (self.codec.report)(format!(
-                "The value {value:.100} of {} does not fit the inferred type {}{READ_AS_NULL}",
-                path_text(&self.path),
-                target.type_name()
+        if let Some(converted) = converted {
+            self.scalars.spend_expansion(&converted)?;
+            return Ok(converted);
+        }
+        let message = format!(
+            "The value {value:.100} of {} does not fit the inferred type {}",
+            path_text(&self.path),
+            target.type_name()
+        );
+        if !self.codec.reads_unfit_as_null {
+            let wider = if matches!(value, Json::Number(_)) && target.is_number() {
+                "NUMERIC"
+            } else {
+                "JSONB"
+            };
+            return Err(format!(
+                "{message}. Declare the column as {wider}, in the statement that DESCRIBE {} shows.",
+                quoted(&self.codec.topic)
             ));
         }
-        Ok(converted.unwrap_or_default())
+        (self.codec.report)(format!("{message}{READ_AS_NULL}"));
+        Ok(Datum::Null)
     }
 }
 

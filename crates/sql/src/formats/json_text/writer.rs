@@ -5,6 +5,7 @@ use std::fmt::{self, Write as _};
 
 use bytes::{BufMut as _, BytesMut};
 
+use super::documents;
 use super::scanner::needs_escapes;
 use crate::batch::{IntegerKind, SmallDecimal, ValueRef};
 use crate::datum::Datum;
@@ -50,8 +51,11 @@ pub(super) fn write_value(value: ValueRef<'_>, out: &mut BytesMut) {
 
 fn write_other(value: &Datum, out: &mut BytesMut) {
     match value {
-        // Base64 needs no escaping.
-        Datum::Bytes(_) => write_formatted(format_args!("\"{value}\""), out),
+        Datum::Json(_) | Datum::Jsonb(_) => {
+            write_formatted(format_args!("{:#}", documents::embedded(value)), out);
+        }
+        // Neither text needs escaping.
+        Datum::Bytes(_) | Datum::Interval(_) => write_formatted(format_args!("\"{value}\""), out),
         Datum::Array(elements) => write_array(elements, out),
         Datum::Map(entries) => {
             write_object(entries.iter().map(|(key, value)| (key_text(key), value)), out);

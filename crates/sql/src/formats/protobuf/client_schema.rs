@@ -35,9 +35,11 @@ fn type_name(kind: &SqlType, indent: &str, next: &mut usize, nested: &mut Vec<St
         SqlType::Integer => "int32",
         SqlType::Bigint => "int64",
         SqlType::Double => "double",
-        SqlType::String | SqlType::Interval => "string",
+        SqlType::String | SqlType::Interval | SqlType::Uuid | SqlType::Json | SqlType::Jsonb => {
+            "string"
+        }
         SqlType::Bytes => "bytes",
-        SqlType::Decimal(..) => "confluent.type.Decimal",
+        SqlType::Decimal(..) | SqlType::Numeric => "confluent.type.Decimal",
         SqlType::Date => "google.type.Date",
         SqlType::Time => "google.type.TimeOfDay",
         SqlType::Timestamp => "google.protobuf.Timestamp",

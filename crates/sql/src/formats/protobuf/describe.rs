@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::COLLECTION;
 use crate::formats::codec::Layout;
+use crate::formats::registered::VARIABLE_DECIMAL;
 use crate::formats::{FULL_SCHEMA_NAME, Format, NULLABLE};
 use crate::types::SqlType;
 
@@ -59,6 +60,7 @@ impl MessageWriter<'_> {
                     SqlType::Bigint => "Int64Value",
                     SqlType::Double => "DoubleValue",
                     SqlType::String => "StringValue",
+                    _ if kind.is_text_in_ksqldb() => "StringValue",
                     SqlType::Bytes => "BytesValue",
                     _ => return name,
                 };
@@ -84,7 +86,21 @@ impl MessageWriter<'_> {
             SqlType::Integer => "int32".to_owned(),
             SqlType::Bigint => "int64".to_owned(),
             SqlType::Double => "double".to_owned(),
-            SqlType::String | SqlType::Interval => "string".to_owned(),
+            SqlType::String
+            | SqlType::Interval
+            | SqlType::Uuid
+            | SqlType::Json
+            | SqlType::Jsonb => "string".to_owned(),
+            SqlType::Numeric => {
+                let definition = format!(
+                    "{indent}  message {VARIABLE_DECIMAL} {{\n{indent}    int32 scale = 1;\n\
+                     {indent}    bytes value = 2;\n{indent}  }}\n"
+                );
+                if !nested.starts_with(&definition) {
+                    nested.insert_str(0, &definition);
+                }
+                VARIABLE_DECIMAL.to_owned()
+            }
             SqlType::Bytes => "bytes".to_owned(),
             SqlType::Decimal(..) => {
                 imported("confluent/type/decimal.proto", "confluent.type.Decimal")

@@ -12,7 +12,9 @@ use protox::prost_reflect::{
 };
 
 use super::super::exact;
-use super::super::registered::{check_members, decimal, member};
+use super::super::registered::{
+    VARIABLE_DECIMAL, check_members, decimal, member, variable_decimal,
+};
 use super::super::text_encoding::TextEncoding;
 use super::evolution::{MissingField, ReaderFields};
 use super::oneof::{StructNames, oneofs};
@@ -51,6 +53,9 @@ pub(super) fn encode(
     value: &Datum,
     encoding: TextEncoding,
 ) -> CodecResult<DynamicMessage> {
+    if let (VARIABLE_DECIMAL, Datum::Decimal(number)) = (message.name(), value) {
+        return encode(message, &variable_decimal(number), encoding);
+    }
     let mut encoded = DynamicMessage::new(message.clone());
     let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     if let Some(fields) = well_known_fields(message, value)? {

@@ -6,6 +6,7 @@ use super::{Binder, Computed, one_time_only};
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
+use crate::rules::Rules;
 use crate::standard::STANDARD_AGGREGATES;
 use crate::standard::expressions::{columns_of, is_same, may_fail, only_if, volatile_function};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
@@ -96,7 +97,7 @@ impl Binder<'_> {
         let input = self.compute(input, computed, location)?;
         let sets: Vec<_> =
             sets.iter().map(|set| set.iter().map(|index| columns[*index]).collect()).collect();
-        let aggregate = Aggregate { groups: without_duplicates(columns), calls, window };
+        let aggregate = self.new_aggregate(without_duplicates(columns), calls, window);
         let step = Step::Aggregate { aggregate, results, bounds: bounds.to_vec(), table_error };
         if sets.len() == 1 {
             return self.graph.add(step, vec![input], location);
@@ -111,7 +112,7 @@ impl Binder<'_> {
         location: Location,
     ) -> Result<RelationId> {
         let groups = without_duplicates(columns.to_vec());
-        let aggregate = Aggregate { groups, calls: Vec::new(), window: None };
+        let aggregate = self.new_aggregate(groups, Vec::new(), None);
         let step = Step::Aggregate {
             aggregate,
             results: Vec::new(),
@@ -119,6 +120,16 @@ impl Binder<'_> {
             table_error: None,
         };
         self.graph.add(step, vec![input], location)
+    }
+
+    fn new_aggregate(
+        &self,
+        groups: Vec<ColumnId>,
+        calls: Vec<AggregateCall>,
+        window: Option<Windowing>,
+    ) -> Aggregate {
+        let keeps_spellings = self.graph.planner.rules == Rules::Postgresql;
+        Aggregate { groups, calls, window, keeps_spellings }
     }
 
     /// Binds a call, and adds its arguments and filter to `computed`.
@@ -148,7 +159,8 @@ impl Binder<'_> {
         };
         let planner = self.graph.planner;
         let takes_distinct = values.len() == 1 && STANDARD_AGGREGATES.contains(&name)
-            || planner.rules.is_standard() && matches!(name, "ARRAY_AGG" | "STRING_AGG");
+            || planner.rules.is_standard()
+                && matches!(name, "ARRAY_AGG" | "JSONB_AGG" | "JSON_AGG" | "STRING_AGG");
         if call.is_distinct && !takes_distinct {
             let hint = "DISTINCT applies to one expression in COUNT, SUM, AVG, MIN or MAX.";
             return unsupported(call.location, &text, hint);

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::Binder;
+use super::decorrelate::Decorrelated;
 use super::join_tree::{JoinNode, JoinTree};
 use crate::error::Result;
 use crate::parser::syntax::{Comparison, Expr, JoinType, Location};
@@ -69,14 +70,17 @@ impl Binder<'_> {
             JoinNode::Inner { inputs, terms } => {
                 ensure_stack(|| self.build_inner(inputs, terms, location))
             }
-            JoinNode::Outer { kind, sides, mut terms, merged } => {
+            JoinNode::Outer { kind, sides, mut terms, merged, lateral } => {
                 let [left, right] = *sides;
-                let mut sides = [self.build(left, location)?, self.build(right, location)?];
+                let [left, right] = [self.build(left, location)?, self.build(right, location)?];
+                let Decorrelated { outer, rows, pairs } =
+                    self.decorrelate(left, right, &lateral, None, location)?;
+                let mut sides = [outer, rows];
                 for term in terms.iter_mut().filter(|term| has_subquery(term)) {
                     self.attach_to_a_side(&mut sides, term, location)?;
                 }
-                let relation =
-                    self.add_join(JoinStep::new(kind, JoinOutput::Pairs, terms), sides, location)?;
+                let step = JoinStep::new(kind, JoinOutput::Pairs, terms).with_identical(pairs);
+                let relation = self.add_join(step, sides, location)?;
                 self.compute(relation, merged, location)
             }
         }
@@ -98,7 +102,9 @@ impl Binder<'_> {
                 continue;
             }
             if let JoinNode::Outer {
-                kind: kind @ (JoinType::Left | JoinType::Right), sides, ..
+                kind: kind @ (JoinType::Inner | JoinType::Left | JoinType::Right),
+                sides,
+                ..
             } = &mut input.node
             {
                 // The preserved side may be an inner join that needs these equalities.

@@ -30,12 +30,15 @@ pub(super) enum JoinNode {
         inputs: Vec<JoinTree>,
         terms: Vec<Expr>,
     },
+    /// An outer join, or any join with a lateral subquery. Its sides keep their places.
     Outer {
         kind: JoinType,
         sides: Box<[JoinTree; 2]>,
         terms: Vec<Expr>,
         /// The columns of `USING` in a full join, which have the value of either side.
         merged: Computed,
+        /// The columns of the left side that a lateral subquery on the right side reads.
+        lateral: BTreeSet<ColumnId>,
     },
 }
 
@@ -161,6 +164,12 @@ impl Binder<'_> {
                 let columns = calls.iter().map(|call| call.result).collect();
                 Ok(Named { tree: JoinTree { node: JoinNode::Unnest(calls), columns }, fields })
             }
+            _ if source.is_lateral => {
+                self.outer_fields.push(before.to_vec());
+                let selection = self.source(source, Level::Subquery);
+                self.outer_fields.pop();
+                Ok(self.leaf(selection?))
+            }
             _ => self.source(source, Level::Subquery).map(|selection| self.leaf(selection)),
         }
     }
@@ -176,7 +185,7 @@ impl Binder<'_> {
         }
         // In `a, UNNEST(a.x) LEFT JOIN b`, the array is outside the nested join.
         if let FromBody::Joined(first, joins) = &join.source.body
-            && matches!(first.body, FromBody::Unnest { .. })
+            && (first.is_lateral || matches!(first.body, FromBody::Unnest { .. }))
             && join.form == JoinForm::Comma
             && joins.iter().all(|join| matches!(join.kind, JoinType::Inner | JoinType::Left))
         {
@@ -206,6 +215,14 @@ impl Binder<'_> {
             // The calls return NULL for an empty array.
             kind = JoinType::Inner;
         }
+        let mut lateral = BTreeSet::new();
+        if let (JoinNode::Relation(subquery), true) = (&right.tree.node, join.source.is_lateral) {
+            lateral = &self.graph.outer_columns(*subquery) & &left.tree.columns;
+        }
+        if !lateral.is_empty() && !matches!(kind, JoinType::Inner | JoinType::Left) {
+            let construct = "A RIGHT or FULL JOIN with a LATERAL subquery";
+            return unsupported(location, construct, "Use a LEFT JOIN.");
+        }
         let aliases: BTreeSet<_> = right.fields.iter().map(|field| &field.source).collect();
         if let Some(field) = left
             .fields
@@ -234,12 +251,12 @@ impl Binder<'_> {
             }
         };
         let sides = [left.tree, right.tree];
-        if kind == JoinType::Inner {
+        if kind == JoinType::Inner && lateral.is_empty() {
             return Ok(Named { tree: JoinTree::inner(sides, terms), fields });
         }
         let columns =
             sides.iter().flat_map(|side| &side.columns).chain(merged.keys()).copied().collect();
-        let node = JoinNode::Outer { kind, sides: Box::new(sides), terms, merged };
+        let node = JoinNode::Outer { kind, sides: Box::new(sides), terms, merged, lateral };
         Ok(Named { tree: JoinTree { node, columns }, fields })
     }
 

@@ -1,9 +1,10 @@
-//! Binds `UNNEST` and `VALUES`, which turn arrays into rows.
+//! Binds `UNNEST`, set-returning functions and `VALUES`, which turn arrays into rows.
 
 use super::scope::{Field, Scope};
 use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
+use crate::functions::set_columns;
 use crate::functions::time_series::TIME_SERIES;
 use crate::parser::syntax::{Expr, FromSource, Location};
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
@@ -24,9 +25,21 @@ impl Binder<'_> {
         let name = if arrays.len() == 1 { &source.alias } else { "UNNEST" };
         let mut named = Vec::new();
         for array in arrays {
+            if let Expr::Call(function, arguments) = array
+                && let Some(columns) = set_columns(function)
+            {
+                let arguments = arguments.iter().map(|value| self.resolve_scalar(value, scope));
+                let arguments: Vec<_> = arguments.collect::<Result<_>>()?;
+                for (column, function) in columns {
+                    let name = if column.is_empty() { name } else { column };
+                    named.push((name, Expr::call(&function, arguments.clone())));
+                }
+                continue;
+            }
             let array = self.resolve_scalar(array, scope)?;
             named.push((name, self.time_series(&array)?.unwrap_or(array)));
         }
+        let has_one_column = named.len() == 1;
         if has_ordinality {
             let lengths =
                 named.iter().map(|(_, array)| Expr::call("ARRAY_LENGTH", [array.clone()]));
@@ -50,6 +63,9 @@ impl Binder<'_> {
             calls.push(self.explode("ROW", Expr::Array(vec![bigint(0)]), source.location)?);
         }
         rename(&mut fields, &source.columns, source.location)?;
+        if has_one_column && !has_ordinality && fields[0].name != source.alias {
+            fields[0].synonym = Some(source.alias.clone());
+        }
         Ok((calls, fields))
     }
 
@@ -111,7 +127,9 @@ impl Binder<'_> {
             ));
         };
         let result = self.graph.add_column(name, SqlType::clone(element), Role::Plain);
-        let function = self.graph.planner.functions.resolve_table_function("EXPLODE", &[kind])?;
+        let planner = self.graph.planner;
+        let function =
+            planner.functions.resolve_table_function("EXPLODE", &[kind], planner.rules)?;
         Ok(TableFunction { arguments: vec![array], body: function.body, result })
     }
 

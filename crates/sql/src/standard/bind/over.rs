@@ -4,8 +4,9 @@ use super::scope::check_scalar;
 use super::{Binder, Computed};
 use crate::error::{Error, Result};
 use crate::expression::cast::convert;
-use crate::functions::signature::{widens, wider};
+use crate::functions::signature::{common_type, widens};
 use crate::parser::syntax::{AggregateExpr, Expr, Frame, Location, OrderItem, Over, WindowFrame};
+use crate::rules::Rules;
 use crate::standard::STANDARD_AGGREGATES;
 use crate::standard::expressions::{integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
@@ -193,14 +194,17 @@ impl Binder<'_> {
             (Some(kind), Some(other)) if kind != other => (kind, other),
             (kind, other) => return Ok(kind.or(other).unwrap_or(SqlType::String)),
         };
+        let rules = self.graph.planner.rules;
         let common = match default {
             _ if !kind.is_numeric() || !other.is_numeric() => {
                 widens(&other, &kind).then(|| kind.clone())
             }
-            Some(Expr::Literal(number)) if convert(number, &kind).as_ref() == Ok(number) => {
+            Some(Expr::Literal(number))
+                if rules != Rules::Postgresql && convert(number, &kind).as_ref() == Ok(number) =>
+            {
                 Some(kind.clone())
             }
-            _ => wider(&kind, &other),
+            _ => common_type(&kind, &other, rules),
         };
         common.ok_or_else(|| {
             error_at(location, format!("LAG needs a default of type {kind}, but got {other}."))

@@ -14,8 +14,6 @@ use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
-/// The digits before the point of a decimal column whose values outgrow their initial type.
-const WIDENED_INTEGER_DIGITS: u32 = 40;
 /// How often the decimal columns may be widened. Widening one column can widen another.
 const WIDENINGS_MAX: usize = 3;
 
@@ -111,10 +109,7 @@ impl Binder<'_> {
             let [kind, common] = [field.column, common].map(|id| &self.graph.columns[id].kind);
             let needed = match (kind, common) {
                 _ if kind == common => kind.clone(),
-                (SqlType::Decimal(precision, scale), SqlType::Decimal(_, common_scale)) => {
-                    let digits = precision.saturating_sub(*scale).max(WIDENED_INTEGER_DIGITS);
-                    SqlType::Decimal(digits + common_scale, *common_scale)
-                }
+                _ if kind.is_decimal() && common.is_decimal() => SqlType::Numeric,
                 _ => {
                     let message = format!(
                         "Column {name} has the type {kind} in the initial term, but {common} in \

@@ -8,8 +8,8 @@ use super::items::Item;
 use super::order::without_default_nulls;
 use super::{Binder, one_time_only};
 use crate::error::{Error, Result, SqlState, refuse};
-use crate::parser::syntax::CONCATENATION;
 use crate::parser::syntax::{AggregateExpr, Comparison, Expr, Location, SubqueryKind};
+use crate::parser::syntax::{CONCATENATION, TYPE_LIMIT};
 use crate::parser::{COPIED_TERMS_MAX, Names};
 use crate::rules::Rules;
 use crate::stack::ensure_stack;
@@ -193,6 +193,11 @@ impl Binder<'_> {
                 let call = Expr::Call("CONCAT".to_owned(), arguments.clone());
                 ensure_stack(|| self.resolve(&call, scope)).map(Some)
             }
+            Expr::Call(name, arguments)
+                if name == TYPE_LIMIT && self.graph.planner.rules != Rules::Postgresql =>
+            {
+                ensure_stack(|| self.resolve(&arguments[0], scope)).map(Some)
+            }
             Expr::Call(name, arguments) if functions.is_aggregate(name) || name == GROUPING => {
                 let arguments =
                     arguments.iter().map(|argument| ensure_stack(|| self.resolve(argument, scope)));
@@ -223,7 +228,7 @@ impl Binder<'_> {
                 "ANY" | "ALL" | "SOME" => unsupported(
                     scope.location,
                     &format!("This use of {name} with an array"),
-                    "Use = ANY, <> ALL, or a subquery with UNNEST.",
+                    "Put it after a comparison, or use a subquery with UNNEST.",
                 ),
                 "ROLLUP" | "CUBE" => {
                     let construct = format!("{name} in an expression");

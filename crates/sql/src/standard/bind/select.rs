@@ -9,6 +9,7 @@ use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{Comparison, Emit, Expr, Location, Query};
+use crate::rules::Rules;
 use crate::standard::expressions::{compare_with, is_same};
 use crate::standard::graph::{ColumnId, Relation, RelationId, Role, Step, TableFunction};
 use crate::standard::plan::{QueryForm, QueryMode, SortKey};
@@ -113,8 +114,10 @@ impl Binder<'_> {
         }
         if level == Level::Outermost {
             let selected = &mut columns[..items.len()];
-            if !self.graph.planner.keeps_intervals {
-                relation = self.format_intervals(relation, selected, location)?;
+            let planner = self.graph.planner;
+            let is_stored = self.graph.mode == QueryMode::Persistent;
+            if !(planner.keeps_types || is_stored && planner.rules == Rules::Postgresql) {
+                relation = self.format_for_ksqldb_clients(relation, selected, location)?;
             }
             if self.graph.is_view() {
                 // A one-time query also orders ties by the selected values.
@@ -235,7 +238,8 @@ impl Binder<'_> {
                 }
                 let kinds: Vec<_> =
                     values.iter().map(|value| self.graph.type_of(value)).collect::<Result<_>>()?;
-                let function = functions.resolve_table_function(name, &kinds)?;
+                let function =
+                    functions.resolve_table_function(name, &kinds, self.graph.planner.rules)?;
                 let arguments = values
                     .iter()
                     .zip(&function.arguments)
@@ -253,8 +257,8 @@ impl Binder<'_> {
         self.add_table_functions(input, calls, location)
     }
 
-    /// Replaces the intervals among the result's columns with their text.
-    fn format_intervals(
+    /// Replaces the result's columns with their text where ksqlDB lacks their type.
+    fn format_for_ksqldb_clients(
         &mut self,
         input: RelationId,
         columns: &mut [ColumnId],
@@ -262,7 +266,7 @@ impl Binder<'_> {
     ) -> Result<RelationId> {
         let mut computed = Computed::new();
         for column in columns {
-            let kind = self.graph.columns[*column].kind.without_intervals();
+            let kind = self.graph.columns[*column].kind.for_ksqldb_clients();
             if kind != self.graph.columns[*column].kind {
                 *column = self.column_for(
                     Expr::Cast(Box::new(Expr::Resolved(*column)), kind),

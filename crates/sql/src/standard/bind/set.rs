@@ -6,7 +6,7 @@ use super::scope::Field;
 use super::{Binder, Computed, Level, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::functions::signature::wider;
+use crate::functions::signature::common_type;
 use crate::parser::syntax::{Expr, Location, Query, SetKind, SetOperator};
 use crate::standard::error_at;
 use crate::standard::graph::{ColumnId, JoinStep, RelationId, Role, Step};
@@ -147,8 +147,9 @@ impl Binder<'_> {
                 common = SqlType::Timestamp;
                 continue;
             }
-            let is_compatible = *kind == common || kind.is_numeric() && common.is_numeric();
-            common = wider(&common, kind).filter(|_| is_compatible).ok_or_else(|| {
+            let is_compatible = *kind == common || has_numbers(kind) && has_numbers(&common);
+            let rules = self.graph.planner.rules;
+            common = common_type(&common, kind, rules).filter(|_| is_compatible).ok_or_else(|| {
                 let message = format!(
                     "{} cannot combine the types {common} and {kind} in column {name}. Add a CAST.",
                     operator.name()
@@ -161,6 +162,10 @@ impl Binder<'_> {
             .find(|role| columns().all(|column| column.role == *role));
         Ok(self.graph.add_column(name, common, role.unwrap_or(Role::Plain)))
     }
+}
+
+fn has_numbers(kind: &SqlType) -> bool {
+    kind.is_numeric() || matches!(kind, SqlType::Array(element) if element.is_numeric())
 }
 
 /// Rejects a branch that does not have `width` columns.

@@ -10,6 +10,8 @@ use super::kernels::add_count;
 use crate::stored::{read_varint, write_varint};
 
 const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
+/// The unit is 2 to the minus this power.
+pub(super) const UNIT_BITS: u32 = 1074;
 /// The highest exponent for which [`unit`] is finite.
 const EXPONENT_MAX: u32 = 2097;
 
@@ -36,11 +38,34 @@ impl ExactSum {
             add_count(&mut self.overflow.get_or_insert_default().counts[index], weight);
             return;
         }
-        let bits = value.abs().to_bits();
-        let exponent = (bits >> FRACTION_BITS).saturating_sub(1);
-        // The subtraction leaves the implicit leading bit of a normal number.
-        let mantissa = i128::from(bits - (exponent << FRACTION_BITS)) * i128::from(weight);
-        self.add_term(if value < 0.0 { -mantissa } else { mantissa }, exponent as u32);
+        let (mantissa, exponent) = split(value);
+        self.add_term(mantissa * i128::from(weight), exponent);
+    }
+
+    /// Adds a product to a sum that has only products, and whose unit is therefore squared. A
+    /// factor that is not finite makes the product NaN.
+    pub fn add_product(&mut self, left: f64, right: f64, weight: i64) {
+        if !left.is_finite() || !right.is_finite() {
+            return self.add(f64::NAN, weight);
+        }
+        let [(left, left_exponent), (right, right_exponent)] = [left, right].map(split);
+        let exponent = left_exponent + right_exponent;
+        match (left * right).checked_mul(weight.into()) {
+            Some(mantissa) => self.add_term(mantissa, exponent),
+            None => {
+                self.overflow.get_or_insert_default().finite +=
+                    (BigInt::from(left * right) * weight) << exponent;
+            }
+        }
+    }
+
+    /// Returns the sum in its unit, or `None` if it is not finite.
+    pub fn to_integer(&self) -> Option<BigInt> {
+        let term = BigInt::from(self.mantissa) << self.exponent;
+        match &self.overflow {
+            Some(overflow) => (overflow.counts == [0; 3]).then(|| &overflow.finite + term),
+            None => Some(term),
+        }
     }
 
     pub fn merge(&mut self, other: Self) {
@@ -127,6 +152,15 @@ impl ExactSum {
         self.mantissa = mantissa;
         self.exponent = exponent;
     }
+}
+
+/// Returns the mantissa and the exponent of a finite double.
+fn split(value: f64) -> (i128, u32) {
+    let bits = value.abs().to_bits();
+    let exponent = (bits >> FRACTION_BITS).saturating_sub(1);
+    // The subtraction leaves the implicit leading bit of a normal number.
+    let mantissa = i128::from(bits - (exponent << FRACTION_BITS));
+    (if value < 0.0 { -mantissa } else { mantissa }, exponent as u32)
 }
 
 /// Returns `None` on overflow.

@@ -19,11 +19,13 @@ use ottla_streams_core::windows::Window;
 
 use super::accumulator::{Accumulators, Assignment};
 use super::layout::{CallInput, Layout};
+use super::ranked::RankedValues;
 use super::values::Values;
 use super::{capacity_bytes, malformed, prefix};
 use crate::datum::Row;
 use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::State;
+use crate::functions::aggregate::Ranking;
 use crate::stored::{read_varint, write_varint};
 
 /// Distinguishes the windows that have the same grouping values.
@@ -150,8 +152,11 @@ impl Groups {
         let calls = &self.layout.calls;
         let sorted =
             (0..calls.len()).filter(|call| matches!(calls[*call].input, CallInput::Sorted { .. }));
+        let ranked = (0..calls.len())
+            .filter(|call| matches!(calls[*call].input, CallInput::Ranked(_)))
+            .flat_map(|call| self.layout.ranked_maps(call));
         let mut removed = 0;
-        for call in distinct.chain(sorted) {
+        for call in distinct.chain(sorted).chain(ranked) {
             removed += self.values.map(state, self.keys.key(slot), call).take_page()?.len();
         }
         Ok(removed)
@@ -195,6 +200,17 @@ impl Groups {
             + capacity_bytes(&self.changed)
             + capacity_bytes(&self.previous_results)
             + capacity_bytes(&self.unsaved)
+    }
+
+    fn ranked<'a>(
+        &'a mut self,
+        state: &'a mut dyn State,
+        slot: usize,
+        call: usize,
+        ranking: Ranking,
+    ) -> RankedValues<'a> {
+        let maps = self.layout.ranked_maps(call);
+        RankedValues { values: &mut self.values, state, group: self.keys.key(slot), maps, ranking }
     }
 
     fn insert(&mut self, state: &mut dyn State, key: &[u8]) -> Result<usize> {

@@ -6,11 +6,14 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use ottla_java::decimal::Decimal;
+
 use super::exact_sum::{ExactSum, read_wide, write_wide};
 use crate::batch::{ValueRef, Vector};
 use crate::datum::{Datum, Row};
 use crate::functions::CallResult;
 use crate::functions::aggregate::Fold;
+use crate::numeric;
 use crate::rules::Collation;
 use crate::stored::{self, read_value, read_varint, value_len, write_varint};
 use crate::types::SqlType;
@@ -149,6 +152,10 @@ impl Kernel for IntegerSum {
     fn result(&self, sum: &Self::State) -> CallResult {
         match sum.count {
             0 => Ok(Datum::Null),
+            count if self.is_average && self.result == SqlType::Numeric => {
+                numeric::divide(&Decimal::new(sum.value, 0), &Decimal::new(count, 0))
+                    .map(Datum::Decimal)
+            }
             count if self.is_average => Ok(Datum::Double(sum.value as f64 / count as f64)),
             _ => Datum::from_integer(sum.value, &self.result),
         }
@@ -351,7 +358,11 @@ pub(crate) fn heap_bytes(value: &Datum) -> usize {
     const ALLOCATION_BYTES: usize = 32;
     let nested = |value| size_of::<Datum>() + heap_bytes(value);
     let content_bytes = match value {
-        Datum::Decimal(_) | Datum::String(_) | Datum::Bytes(_) => value_len(value),
+        Datum::Decimal(_)
+        | Datum::String(_)
+        | Datum::Bytes(_)
+        | Datum::Json(_)
+        | Datum::Jsonb(_) => value_len(value),
         Datum::Array(elements) => elements.iter().map(nested).sum(),
         Datum::Map(entries) => entries.iter().map(|(key, value)| nested(key) + nested(value)).sum(),
         Datum::Struct(fields) => fields.iter().map(|(_, field)| nested(field)).sum(),

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use super::accumulator::{Accumulator, Accumulators, States};
 use super::decimal_sum::DecimalSum;
 use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold};
+use super::spelling::Spelling;
+use super::statistics::{DecimalStatistic, DoubleStatistic};
 use super::value_list::ValueList;
 use super::windows::WindowRules;
 use crate::batch::{Batch, SortKey};
-use crate::functions::aggregate::Fold;
+use crate::functions::aggregate::{Fold, Ranking, Statistic};
 use crate::parser::syntax::SourceKind;
-use crate::rules::Rules;
+use crate::rules::{Collation, Rules};
 use crate::standard::plan::{Aggregate, AggregateCall, Node, QueryMode};
 use crate::types::{Columns, SqlType};
 
@@ -26,7 +28,10 @@ pub(super) type CallMask = u32;
 pub(super) struct Layout {
     pub mode: QueryMode,
     pub groups: Vec<usize>,
+    /// The first [`spelled_groups`](Self::spelled_groups) calls compute the grouping columns.
     pub calls: Vec<Call>,
+    /// The number of grouping columns if their values do not come from the key, or else 0.
+    pub spelled_groups: usize,
     pub distinct_sets: Vec<DistinctSet>,
     pub output: Columns,
     pub has_retractions: bool,
@@ -39,7 +44,8 @@ pub(super) struct Layout {
 pub(crate) struct Call {
     pub function: Function,
     pub input: CallInput,
-    pub fold: Arc<dyn Fold>,
+    /// `None` for a spelling.
+    fold: Option<Arc<dyn Fold>>,
     pub arguments: Vec<usize>,
     pub filter: Option<usize>,
     /// See [`AggregateCall::order`].
@@ -55,12 +61,15 @@ pub(crate) enum Function {
     IntegerSum { is_average: bool },
     DoubleSum { is_average: bool },
     DecimalSum,
+    DecimalStatistic(Statistic),
+    DoubleStatistic(Statistic),
+    Spelling { has_retractions: bool },
     Extreme { is_max: bool },
     Other,
 }
 
 /// The input of a call's accumulator.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum CallInput {
     Rows,
     /// Each value when its first row is added, and when its last row is retracted.
@@ -69,23 +78,39 @@ pub(crate) enum CallInput {
     Sorted {
         is_descending: bool,
     },
+    /// The result, which is maintained in the group's sorted values.
+    Ranked(Ranking),
 }
 
 /// The `DISTINCT` calls with the same arguments, which share one entry for each value.
 pub(super) struct DistinctSet {
     pub arguments: Vec<usize>,
     pub calls: Vec<usize>,
+    /// Whether an entry also has the arguments as their first row writes them.
+    pub keeps_spellings: bool,
 }
 
 impl Layout {
     pub fn new(aggregate: &Aggregate, input: &Node, output: &Node, mode: QueryMode) -> Self {
-        let calls: Vec<_> = aggregate.calls.iter().map(|call| Call::new(call, input)).collect();
+        let has_spellings = |columns: &[usize]| {
+            aggregate.keeps_spellings
+                && columns.iter().any(|column| input.columns[*column].1.has_spellings())
+        };
+        let spelled = aggregate.groups.iter().filter(|_| has_spellings(&aggregate.groups));
+        let mut calls: Vec<_> = spelled.map(|column| Call::spelling(*column, input)).collect();
+        let spelled_groups = calls.len();
+        calls.extend(aggregate.calls.iter().map(|call| Call::new(call, input)));
         let windows = aggregate.window.map(WindowRules::new);
+        // Otherwise, each group's result is computed only once.
+        if mode != QueryMode::OneTime && windows.is_none() {
+            calls.iter_mut().for_each(Call::maintain_ranking);
+        }
         Self {
             mode,
             groups: aggregate.groups.clone(),
-            distinct_sets: distinct_sets(&calls),
+            distinct_sets: distinct_sets(&calls, has_spellings),
             calls,
+            spelled_groups,
             output: output.columns.clone(),
             has_retractions: input.kind == SourceKind::Table,
             windows,
@@ -99,7 +124,7 @@ impl Layout {
         self.groups.is_empty() && self.windows.is_none()
     }
 
-    /// Returns the number of calls to functions other than the five standard aggregates.
+    /// Returns the number of calls whose state can grow, or can depend on the order of the rows.
     pub fn other_functions(&self) -> usize {
         self.calls.iter().filter(|call| call.function == Function::Other).count()
     }
@@ -112,8 +137,14 @@ impl Layout {
             }
             QueryMode::Push | QueryMode::OneTime => usize::MAX,
         };
-        let calls = self.calls.iter().zip(self.output.iter().skip(self.groups.len()));
+        let results = self.output.iter().skip(self.groups.len() - self.spelled_groups);
+        let calls = self.calls.iter().zip(results);
         calls.map(|(call, (_, result))| call.accumulator(result, bytes_max)).collect()
+    }
+
+    /// Returns the indexes of a ranked call's maps. The first is the call's own index.
+    pub fn ranked_maps(&self, call: usize) -> [usize; 3] {
+        [0, 1, 2].map(|map| call + map * self.calls.len())
     }
 
     /// Returns the calls of `set` whose filters accept a row.
@@ -136,7 +167,11 @@ impl Call {
             ("SUM" | "AVG", [SqlType::Double]) => Function::DoubleSum { is_average },
             ("SUM", [SqlType::Decimal(..)]) => Function::DecimalSum,
             ("MIN" | "MAX", [_]) => Function::Extreme { is_max: call.name == "MAX" },
-            _ => Function::Other,
+            _ => match (call.fold.statistic(), types.first()) {
+                (Some(statistic), Some(SqlType::Double)) => Function::DoubleStatistic(statistic),
+                (Some(statistic), _) => Function::DecimalStatistic(statistic),
+                (None, _) => Function::Other,
+            },
         };
         let must_recompute = input.kind == SourceKind::Table && !call.can_retract;
         let input = match function {
@@ -147,7 +182,7 @@ impl Call {
             _ if call.is_distinct => CallInput::Distinct,
             _ => CallInput::Rows,
         };
-        let fold = Arc::clone(&call.fold);
+        let fold = Some(Arc::clone(&call.fold));
         Self {
             function,
             input,
@@ -160,6 +195,41 @@ impl Call {
         }
     }
 
+    fn spelling(column: usize, input: &Node) -> Self {
+        Self {
+            function: Function::Spelling { has_retractions: input.kind == SourceKind::Table },
+            input: CallInput::Rows,
+            fold: None,
+            arguments: vec![column],
+            filter: None,
+            order: Vec::new(),
+            rules: Rules::Postgresql,
+            must_recompute: false,
+        }
+    }
+
+    /// Moves the values of a percentile or a mode from the call's state to sorted maps.
+    fn maintain_ranking(&mut self) {
+        if self.rules == Rules::Postgresql
+            && let Some(ranking) = self.fold.as_ref().and_then(|fold| fold.ranking())
+        {
+            self.input = CallInput::Ranked(ranking);
+        }
+    }
+
+    fn fold(&self) -> Arc<dyn Fold> {
+        self.fold.clone().expect("only a spelling has no function")
+    }
+
+    /// Returns the order of the values of `MIN` or `MAX` in a sorted map, and whether equal values
+    /// of a type with spellings have separate entries.
+    pub fn sorted_order(&self, kind: &SqlType) -> (Collation, bool) {
+        match self.rules {
+            Rules::Postgresql => (Collation::CodePoint, kind.has_spellings()),
+            _ => (Collation::Utf16, false),
+        }
+    }
+
     /// Returns true if a row passes the call's filter.
     pub fn accepts(&self, batch: &Batch, row: usize) -> bool {
         self.filter.is_none_or(|column| batch.columns[column].is_true(row))
@@ -169,13 +239,24 @@ impl Call {
         self.rules.is_standard()
             && (self.must_recompute
                 || !self.order.is_empty()
-                || self.fold.group_function().is_some())
+                || self.fold().group_function().is_some())
     }
 
     /// Creates the call's accumulator. `bytes_max` limits the size of a state that can grow.
     pub fn accumulator(&self, result: &SqlType, bytes_max: usize) -> Box<dyn Accumulator> {
         match self.function {
+            // It only holds the result.
+            _ if matches!(self.input, CallInput::Ranked(_)) => {
+                States::boxed(self, Extreme { is_max: true, collation: Collation::CodePoint })
+            }
             Function::Count => States::boxed(self, Count),
+            Function::DecimalStatistic(statistic) => {
+                States::boxed(self, DecimalStatistic(statistic))
+            }
+            Function::DoubleStatistic(statistic) => States::boxed(self, DoubleStatistic(statistic)),
+            Function::Spelling { has_retractions } => {
+                States::boxed(self, Spelling { has_retractions })
+            }
             Function::IntegerSum { is_average } => {
                 States::boxed(self, IntegerSum { is_average, result: result.clone() })
             }
@@ -186,14 +267,13 @@ impl Call {
             Function::DecimalSum if self.rules.is_standard() => {
                 States::boxed(self, DecimalSum::new(result))
             }
-            Function::Other if self.needs_all_values() => States::boxed(
-                self,
-                ValueList { fold: Arc::clone(&self.fold), order: self.order.clone() },
-            ),
+            Function::Other if self.needs_all_values() => {
+                States::boxed(self, ValueList { fold: self.fold(), order: self.order.clone() })
+            }
             Function::DecimalSum | Function::Other => States::boxed(
                 self,
                 RegistryFold {
-                    fold: Arc::clone(&self.fold),
+                    fold: self.fold(),
                     is_null_without_values: self.function == Function::DecimalSum,
                     bytes_max,
                 },
@@ -202,7 +282,7 @@ impl Call {
     }
 }
 
-fn distinct_sets(calls: &[Call]) -> Vec<DistinctSet> {
+fn distinct_sets(calls: &[Call], has_spellings: impl Fn(&[usize]) -> bool) -> Vec<DistinctSet> {
     let mut sets: Vec<DistinctSet> = Vec::new();
     for (index, call) in calls.iter().enumerate() {
         if call.input != CallInput::Distinct {
@@ -211,10 +291,15 @@ fn distinct_sets(calls: &[Call]) -> Vec<DistinctSet> {
         let shared = sets.iter_mut().find(|set| {
             set.arguments == call.arguments && set.calls.len() < CallMask::BITS as usize
         });
+        let keeps_spellings = call.function != Function::Count && has_spellings(&call.arguments);
         match shared {
-            Some(set) => set.calls.push(index),
+            Some(set) => {
+                set.calls.push(index);
+                set.keeps_spellings |= keeps_spellings;
+            }
             None => {
-                sets.push(DistinctSet { arguments: call.arguments.clone(), calls: vec![index] })
+                let arguments = call.arguments.clone();
+                sets.push(DistinctSet { arguments, calls: vec![index], keeps_spellings });
             }
         }
     }

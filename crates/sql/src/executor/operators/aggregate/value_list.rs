@@ -86,8 +86,8 @@ impl Kernel for ValueList {
         let mut rows: Vec<_> = state.values.chunks(state.width.max(1)).collect();
         rows.sort_by(|left, right| self.compare(left, right));
         if let Some(function) = self.fold.group_function() {
-            let values: Vec<_> = rows.iter().map(|row| row[0].clone()).collect();
-            return Ok(function(&values));
+            let arguments = rows.iter().flat_map(|row| &row[..row.len() - self.order.len()]);
+            return function(&arguments.cloned().collect::<Vec<_>>());
         }
         let mut folded = self.fold.initial();
         for (position, row) in (0..).zip(rows) {

@@ -4,7 +4,8 @@
 //! as a varint. A [`DistinctSet`] uses the map of its first call.
 //!
 //! - `DISTINCT` maps the arguments, encoded as a key, to one varint for each call of the set: the
-//!   number of rows that pass the call's filter. Over a stream, the number stops at 1.
+//!   number of rows that pass the call's filter. Over a stream, the number stops at 1. The
+//!   arguments' spelling follows if the set keeps it.
 //! - `MIN` and `MAX` map a value's sort key to the number of rows as a varint, then the value.
 
 use bytes::Bytes;
@@ -14,9 +15,10 @@ use super::kernels::add_count;
 use super::layout::{CallMask, DistinctSet};
 use super::{malformed, prefix};
 use crate::batch::write_sort_value;
-use crate::datum::Datum;
+use crate::datum::{Datum, Row};
 use crate::executor::operator::State;
 use crate::executor::sorted_maps::SortedMaps;
+use crate::rules::Collation;
 use crate::stored::{self, read_value, read_varint, write_varint};
 
 /// The number of entries to remove in one step.
@@ -28,16 +30,25 @@ pub(super) struct DistinctValue<'a> {
     pub set: &'a DistinctSet,
     pub calls: CallMask,
     pub key: &'a [u8],
+    /// The encoded arguments if the set keeps their spelling, and otherwise empty.
+    pub spelling: &'a [u8],
+}
+
+/// An entry of a map that counts values.
+pub(super) struct Counted {
+    pub key: Vec<u8>,
+    pub count: i64,
+    pub value: Vec<u8>,
 }
 
 impl<'a> DistinctValue<'a> {
-    pub fn from_entry(set: &'a DistinctSet, key: &'a [u8], mut counts: &[u8]) -> Result<Self> {
+    pub fn from_entry(set: &'a DistinctSet, key: &'a [u8], mut counts: &'a [u8]) -> Result<Self> {
         let mut calls = 0;
         for position in 0..set.calls.len() {
             let count = read_varint(&mut counts).ok_or_else(malformed)?;
             calls |= CallMask::from(count > 0) << position;
         }
-        Ok(Self { set, calls, key })
+        Ok(Self { set, calls, key, spelling: counts })
     }
 }
 
@@ -81,8 +92,14 @@ impl Values {
 }
 
 impl ValueMap<'_> {
-    /// Counts a distinct value. Returns the calls for which the value appeared or disappeared.
-    pub fn add_distinct(self, value: DistinctValue<'_>, weight: i64) -> Result<CallMask> {
+    /// Counts a distinct value. Returns the calls for which the value appeared or disappeared, and
+    /// if there are any, sets the arguments for them.
+    pub fn add_distinct(
+        self,
+        value: DistinctValue<'_>,
+        weight: i64,
+        arguments: &mut Row,
+    ) -> Result<CallMask> {
         let Values { maps, count_max, name, entry, .. } = self.values;
         let stored = maps.value(self.state, name, value.key)?;
         let mut counts = stored;
@@ -99,6 +116,15 @@ impl ValueMap<'_> {
             has_rows |= count > 0;
             write_varint(count, entry);
         }
+        let spelling = counts.unwrap_or(value.spelling);
+        entry.extend_from_slice(spelling);
+        if changed_calls != 0 {
+            let mut encoded = if spelling.is_empty() { value.key } else { spelling };
+            arguments.clear();
+            for _ in &value.set.arguments {
+                arguments.push(read_value(&mut encoded).ok_or_else(malformed)?);
+            }
+        }
         let entry = has_rows.then_some(&entry[..]);
         if entry != stored {
             maps.put(self.state, name, value.key, entry)?;
@@ -106,20 +132,53 @@ impl ValueMap<'_> {
         Ok(changed_calls)
     }
 
-    /// Counts an argument of `MIN` or `MAX`.
-    pub fn add_sorted(self, value: &Datum, is_descending: bool, weight: i64) -> Result<()> {
-        let Values { maps, name, key, entry, .. } = self.values;
-        key.clear();
-        write_sort_value(value, is_descending, key);
-        let mut count = match maps.value(self.state, name, key)? {
-            Some(mut stored) => read_varint(&mut stored).ok_or_else(malformed)?,
-            None => 0,
-        };
+    /// Counts an argument of `MIN` or `MAX`. See [`Call::sorted_order`](super::layout::Call).
+    pub fn add_sorted(
+        self,
+        value: &Datum,
+        is_descending: bool,
+        (collation, keeps_spelling): (Collation, bool),
+        weight: i64,
+    ) -> Result<()> {
+        let mut buffer = std::mem::take(&mut self.values.key);
+        buffer.clear();
+        write_sort_value(value, is_descending, collation, &mut buffer);
+        let length = buffer.len();
+        stored::write(value, &mut buffer);
+        let key = if keeps_spelling { &buffer } else { &buffer[..length] };
+        let Self { values, state } = self;
+        ValueMap { values, state }.add(key, &buffer[length..], weight)?;
+        values.key = buffer;
+        Ok(())
+    }
+
+    /// Adds to a key's count, and removes the entry at 0. Returns the previous and the new count.
+    pub fn add(self, key: &[u8], value: &[u8], weight: i64) -> Result<[i64; 2]> {
+        let Self { values, state } = self;
+        let previous = ValueMap { values, state }.count(key)?;
+        let mut count = previous;
         add_count(&mut count, weight);
+        let Values { maps, name, entry, .. } = values;
         entry.clear();
         write_varint(count, entry);
-        stored::write(value, entry);
-        maps.put(self.state, name, key, (count > 0).then_some(entry))
+        entry.extend_from_slice(value);
+        if count != previous {
+            maps.put(state, name, key, (count > 0).then_some(entry))?;
+        }
+        Ok([previous, count])
+    }
+
+    pub fn count(self, key: &[u8]) -> Result<i64> {
+        let Values { maps, name, .. } = self.values;
+        let Some(mut entry) = maps.value(self.state, name, key)? else { return Ok(0) };
+        read_varint(&mut entry).ok_or_else(malformed)
+    }
+
+    pub fn first(self) -> Result<Option<Counted>> {
+        let Values { maps, name, .. } = self.values;
+        let Some((key, mut entry)) = maps.first(self.state, name, &[])? else { return Ok(None) };
+        let count = read_varint(&mut entry).ok_or_else(malformed)?;
+        Ok(Some(Counted { key: key.to_vec(), count, value: entry.to_vec() }))
     }
 
     /// Returns the result of `MIN` or `MAX`.

@@ -12,7 +12,6 @@ use crate::executor::operators::aggregate::kernels::{Update, add_count};
 use crate::executor::operators::aggregate::layout::CallInput;
 use crate::executor::operators::aggregate::values::DistinctValue;
 use crate::executor::operators::aggregate::{InputKind, malformed, partial};
-use crate::stored::read_value;
 
 impl Groups {
     /// Adds a row to a group. [`accumulate`](Self::accumulate) must follow, with the same batch.
@@ -60,7 +59,17 @@ impl Groups {
                     for &Assignment { row, slot, update } in &assignments {
                         if call.accepts(batch, row) && !column.is_null(row) {
                             let map = self.values.map(context, self.keys.key(slot), index);
-                            map.add_sorted(&column.get(row), is_descending, update.weight)?;
+                            let order = call.sorted_order(column.kind());
+                            map.add_sorted(&column.get(row), is_descending, order, update.weight)?;
+                        }
+                    }
+                }
+                CallInput::Ranked(ranking) => {
+                    let column = &batch.columns[call.arguments[0]];
+                    for &Assignment { row, slot, update } in &assignments {
+                        if call.accepts(batch, row) && !column.is_null(row) {
+                            let ranked = self.ranked(context, slot, index, ranking);
+                            ranked.add(&column.get(row), update.weight)?;
                         }
                     }
                 }
@@ -74,7 +83,12 @@ impl Groups {
                 if calls != 0 {
                     key.clear();
                     batch.write_key(row, &set.arguments, &mut key);
-                    let value = DistinctValue { set, calls, key: &key };
+                    let length = key.len();
+                    if set.keeps_spellings {
+                        batch.write_columns(row, &set.arguments, &mut key);
+                    }
+                    let (key, spelling) = key.split_at(length);
+                    let value = DistinctValue { set, calls, key, spelling };
                     self.add_distinct(context, slot, value, update)?;
                 }
             }
@@ -174,15 +188,7 @@ impl Groups {
         update: Update,
     ) -> Result<()> {
         let map = self.values.map(context, self.keys.key(slot), value.set.calls[0]);
-        let changed_calls = map.add_distinct(value, update.weight)?;
-        if changed_calls == 0 {
-            return Ok(());
-        }
-        self.arguments.clear();
-        let mut key = value.key;
-        for _ in &value.set.arguments {
-            self.arguments.push(read_value(&mut key).ok_or_else(malformed)?);
-        }
+        let changed_calls = map.add_distinct(value, update.weight, &mut self.arguments)?;
         let update = Update { weight: update.weight.signum(), ..update };
         for (position, call) in value.set.calls.iter().enumerate() {
             if changed_calls & (1 << position) != 0 {

@@ -124,12 +124,18 @@ impl Groups {
     }
 
     fn refresh_extremes(&mut self, context: &mut dyn Context, slot: usize) -> Result<()> {
-        for (index, call) in self.layout.calls.iter().enumerate() {
-            if matches!(call.input, CallInput::Sorted { .. }) {
-                let first = self.values.map(context, self.keys.key(slot), index).first_sorted()?;
-                self.accumulators[index].reset(slot);
-                self.accumulators[index].add(context, slot, &[first], Update::ADD_ONE);
-            }
+        for index in 0..self.layout.calls.len() {
+            let result = match self.layout.calls[index].input {
+                CallInput::Sorted { .. } => {
+                    self.values.map(context, self.keys.key(slot), index).first_sorted()?
+                }
+                CallInput::Ranked(ranking) => {
+                    self.ranked(context, slot, index, ranking).result()?
+                }
+                CallInput::Rows | CallInput::Distinct => continue,
+            };
+            self.accumulators[index].reset(slot);
+            self.accumulators[index].add(context, slot, &[result], Update::ADD_ONE);
         }
         Ok(())
     }
@@ -159,7 +165,11 @@ impl Groups {
         self.end_row(context, output, slot, weight)
     }
 
+    /// Returns the grouping values, unless they are among the results.
     fn grouping(&self, slot: usize) -> &[u8] {
+        if self.layout.spelled_groups > 0 {
+            return &[];
+        }
         let key = self.keys.key(slot);
         let id_bytes = if self.layout.windows.is_some() { size_of::<WindowId>() } else { 0 };
         &key[..key.len() - id_bytes]

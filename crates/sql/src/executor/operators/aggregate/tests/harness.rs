@@ -58,7 +58,12 @@ impl Query {
     pub fn new(kind: SourceKind, groups: &[usize]) -> Self {
         let columns = input_columns();
         Self {
-            aggregate: Aggregate { groups: groups.to_vec(), calls: Vec::new(), window: None },
+            aggregate: Aggregate {
+                groups: groups.to_vec(),
+                calls: Vec::new(),
+                window: None,
+                keeps_spellings: true,
+            },
             results: Columns::new(),
             input: Node {
                 operation: Operation::SingleRow,

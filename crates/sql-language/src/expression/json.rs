@@ -1,0 +1,62 @@
+//! Compiles the notations that read a part of a JSON document or of a struct.
+
+use super::{Compiler, TypedExpr};
+use crate::datum::Datum;
+use crate::error::{Result, refuse};
+use crate::parser::syntax::Expr;
+use crate::text_form;
+use crate::types::SqlType;
+
+impl Compiler<'_> {
+    /// Compiles `value -> 'key'` or `value ->> 'key'` for a struct, as which the objects of an
+    /// undeclared topic are read. Returns `None` for any other call.
+    pub(super) fn struct_member(
+        &self,
+        operator: &str,
+        expressions: &[Expr],
+        operands: &[TypedExpr],
+    ) -> Result<Option<TypedExpr>> {
+        let ("->" | "->>", [value, key]) = (operator, operands) else { return Ok(None) };
+        let (Some(SqlType::Struct(fields)), Some(Datum::String(key))) =
+            (&value.kind, key.as_literal())
+        else {
+            return Ok(None);
+        };
+        let is_exact = fields.iter().any(|(name, _)| *name == **key);
+        let name = if is_exact { key.to_string() } else { key.to_uppercase() };
+        let field = Self::field(value.clone(), &expressions[0], &name)?;
+        match &field.kind {
+            _ if operator == "->" => Ok(Some(field)),
+            Some(kind) if kind.is_nested() => {
+                refuse!(UndefinedFunction, "The field {name} is of type {kind}. Read it with ->.")
+            }
+            _ => Ok(Some(self.strict_call(SqlType::String, vec![field], |values| {
+                Ok(match &values[0] {
+                    Datum::Jsonb(part) => part.unquoted().map_or(Datum::Null, Datum::String),
+                    Datum::Boolean(value) => Datum::string(value.to_string()),
+                    other => Datum::string(text_form::text(other)),
+                })
+            }))),
+        }
+    }
+
+    /// Compiles `document[step]`, in which the step is a key or an index.
+    pub(super) fn jsonb_subscript(
+        &self,
+        document: TypedExpr,
+        step: TypedExpr,
+    ) -> Result<TypedExpr> {
+        if let Some(kind) = &step.kind
+            && !matches!(kind, SqlType::String | SqlType::Integer | SqlType::Bigint)
+        {
+            refuse!(
+                DatatypeMismatch,
+                "A subscript of JSONB is a string or an integer, not {kind}."
+            );
+        }
+        Ok(self.strict_call(SqlType::Jsonb, vec![document, step], |values| {
+            let Datum::Jsonb(document) = &values[0] else { return Ok(Datum::Null) };
+            Ok(document.child(&values[1].to_string()).cloned().map_or(Datum::Null, Datum::jsonb))
+        }))
+    }
+}

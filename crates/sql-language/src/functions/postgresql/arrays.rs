@@ -1,0 +1,124 @@
+//! The operators and functions of arrays. An array has one dimension, whose first position is 1.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use crate::datum::Datum;
+use crate::functions::strings::count;
+use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
+use crate::parser::syntax::{ANY_OF, CONCATENATION, SLICE};
+use crate::rules::Collation;
+
+pub(super) fn register(functions: &mut FunctionRegistry) {
+    let concatenations: [(&str, &str, fn(&[Datum]) -> CallResult); 3] = [
+        ("ARRAY_CAT", "ARRAY<T>, ARRAY<T>", |a| {
+            Ok(if a.iter().all(Datum::is_null) {
+                Datum::Null
+            } else {
+                Datum::array([array_arg(a, 0), array_arg(a, 1)].concat())
+            })
+        }),
+        ("ARRAY_APPEND", "ARRAY<T>, T", |a| Ok(Datum::array([array_arg(a, 0), &a[1..]].concat()))),
+        ("ARRAY_PREPEND", "T, ARRAY<T>", |a| Ok(Datum::array([&a[..1], array_arg(a, 1)].concat()))),
+    ];
+    for (name, params, body) in concatenations {
+        functions.add_lenient(name, params, "ARRAY<T>", body);
+        functions.add_lenient(CONCATENATION, params, "ARRAY<T>", body);
+    }
+    register_comparisons(functions);
+    functions.add_lenient(ANY_OF, "T, ARRAY<T>, STRING", "BOOLEAN", |a| Ok(any_of(a)));
+    register_searches(functions);
+    register_bounds(functions);
+    functions.add_strict(SLICE, "ARRAY<T>, BIGINT, BIGINT", "ARRAY<T>", |a| {
+        let elements = array_arg(a, 0);
+        let bound = |position: i64| position.clamp(0, elements.len() as i64) as usize;
+        let range = bound(integer_arg(a, 1).saturating_sub(1))..bound(integer_arg(a, 2));
+        Ok(Datum::Array(elements.get(range).unwrap_or_default().into()))
+    });
+}
+
+fn register_comparisons(functions: &mut FunctionRegistry) {
+    /// Yields whether each element of the second array is in the first. NULL is in no array.
+    fn found<'a>(within: &'a [Datum], elements: &'a [Datum]) -> impl Iterator<Item = bool> {
+        let within: BTreeSet<_> = within.iter().filter(|value| !value.is_null()).collect();
+        elements.iter().map(move |element| within.contains(element))
+    }
+    type Test = fn(&[Datum], &[Datum]) -> bool;
+    let operators: [(&str, Test); 3] = [
+        ("@>", |left, right| found(left, right).all(|is_found| is_found)),
+        ("<@", |left, right| found(right, left).all(|is_found| is_found)),
+        ("&&", |left, right| found(left, right).any(|is_found| is_found)),
+    ];
+    for (name, test) in operators {
+        functions.add_strict(name, "ARRAY<T>, ARRAY<T>", "BOOLEAN", move |a| {
+            Ok(Datum::Boolean(test(array_arg(a, 0), array_arg(a, 1))))
+        });
+    }
+}
+
+/// Evaluates `value operator ANY (array)`, in which NULL is an unknown value.
+fn any_of(arguments: &[Datum]) -> Datum {
+    let [value, Datum::Array(elements), _] = arguments else { return Datum::Null };
+    let is_known = |element: &&Datum| !value.is_null() && !element.is_null();
+    let holds = |element| {
+        string_arg(arguments, 2).contains(match Collation::CodePoint.compare(value, element) {
+            Ordering::Less => '<',
+            Ordering::Equal => '=',
+            Ordering::Greater => '>',
+        })
+    };
+    if elements.iter().filter(is_known).any(holds) {
+        Datum::Boolean(true)
+    } else if elements.iter().all(|element| is_known(&element)) {
+        Datum::Boolean(false)
+    } else {
+        Datum::Null
+    }
+}
+
+fn register_searches(functions: &mut FunctionRegistry) {
+    fn positions(arguments: &[Datum]) -> impl Iterator<Item = i32> {
+        let elements = (1..).zip(array_arg(arguments, 0));
+        elements.filter(|(_, element)| **element == arguments[1]).map(|(position, _)| position)
+    }
+    let unless_null =
+        |array: &Datum, result| Ok(if array.is_null() { Datum::Null } else { result });
+    for params in ["ARRAY<T>, T", "ARRAY<T>, T, INTEGER"] {
+        functions.add_lenient("ARRAY_POSITION", params, "INTEGER", |a| {
+            if !a[0].is_null() && a.get(2).is_some_and(Datum::is_null) {
+                return Err("The initial position must not be null".to_owned());
+            }
+            let position = positions(a).find(|position| i64::from(*position) >= integer_arg(a, 2));
+            Ok(position.map_or(Datum::Null, Datum::Integer))
+        });
+    }
+    functions.add_lenient("ARRAY_POSITIONS", "ARRAY<T>, T", "ARRAY<INTEGER>", move |a| {
+        unless_null(&a[0], Datum::array(positions(a).map(Datum::Integer)))
+    });
+    functions.add_lenient("ARRAY_REPLACE", "ARRAY<T>, T, T", "ARRAY<T>", move |a| {
+        let replace = |element: &Datum| if *element == a[1] { &a[2] } else { element }.clone();
+        unless_null(&a[0], Datum::array(array_arg(a, 0).iter().map(replace)))
+    });
+}
+
+fn register_bounds(functions: &mut FunctionRegistry) {
+    let bounds: [(&str, fn(usize) -> usize); 3] = [
+        ("ARRAY_LENGTH", |length| length),
+        ("ARRAY_UPPER", |length| length),
+        ("ARRAY_LOWER", |_| 1),
+    ];
+    for (name, bound) in bounds {
+        functions.add_strict(name, "ARRAY<T>, INTEGER", "INTEGER", move |a| {
+            match (array_arg(a, 0), integer_arg(a, 1)) {
+                // An empty array has no dimension.
+                ([], _) => Ok(Datum::Null),
+                (elements, 1) => Ok(count(bound(elements.len()))),
+                ([Datum::Array(_), ..], 2..) => Err("An array has only one dimension".to_owned()),
+                _ => Ok(Datum::Null),
+            }
+        });
+    }
+    // PostgreSQL lacks this overload.
+    functions
+        .add_strict("ARRAY_LENGTH", "ARRAY<T>", "INTEGER", |a| Ok(count(array_arg(a, 0).len())));
+}

@@ -1,0 +1,77 @@
+//! The aggregates whose result depends on the positions of values in a group's order.
+
+use crate::datum::Datum;
+
+/// A percentile or the mode.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Ranking {
+    pub measure: Measure,
+    pub is_descending: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Measure {
+    /// Interpolates between the two values around this fraction of the group.
+    Continuous(f64),
+    /// The first value at or after this fraction of the group.
+    Discrete(f64),
+    /// The first of the most frequent values.
+    Mode,
+}
+
+/// The place of a percentile among sorted values.
+#[derive(Clone, Copy)]
+pub struct Position {
+    pub index: usize,
+    /// How far the result lies from the value at `index` toward the next one, from 0 to below 1.
+    pub weight: f64,
+}
+
+impl Measure {
+    /// Returns the position of a percentile, or `None` for the mode or if there are no values.
+    pub fn position(self, count: usize) -> Option<Position> {
+        let last = count.checked_sub(1)?;
+        match self {
+            Self::Continuous(fraction) => {
+                let position = fraction * last as f64;
+                Some(Position { index: position as usize, weight: position.fract() })
+            }
+            Self::Discrete(fraction) => {
+                let number = (fraction * count as f64).ceil() as usize;
+                Some(Position { index: number.saturating_sub(1), weight: 0.0 })
+            }
+            Self::Mode => None,
+        }
+    }
+
+    /// Computes the result from values that are sorted and not null.
+    pub(super) fn of_sorted(self, values: &[&Datum]) -> Datum {
+        let Some(position) = self.position(values.len()) else {
+            let runs = values.chunk_by(|left, right| left == right);
+            return runs
+                .rev()
+                .max_by_key(|run| run.len())
+                .map_or(Datum::Null, |run| run[0].clone());
+        };
+        let value = values[position.index];
+        position.interpolate(value, values.get(position.index + 1).unwrap_or(&value))
+    }
+}
+
+impl Position {
+    /// Returns the result, given the value at the position and the next one.
+    pub fn interpolate(self, value: &Datum, next: &Datum) -> Datum {
+        match (value, next) {
+            _ if self.weight == 0.0 || value == next => value.clone(),
+            (Datum::Double(value), Datum::Double(next)) => {
+                Datum::Double(value + self.weight * (next - value))
+            }
+            (Datum::Interval(value), Datum::Interval(next)) => {
+                let gap = next.plus(value.negated());
+                let part = gap.and_then(|gap| gap.scaled(|field| field * self.weight));
+                part.and_then(|part| value.plus(part)).map_or(Datum::Null, Datum::Interval)
+            }
+            _ => Datum::Null,
+        }
+    }
+}
