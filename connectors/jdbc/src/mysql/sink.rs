@@ -163,6 +163,15 @@ impl SinkDialect for MySql {
         })))
     }
 
+    async fn description(&mut self, table: &str) -> Result<String, MySqlError> {
+        let rows = self.connection.query(&format!("SHOW CREATE TABLE {table}")).await?;
+        Ok(rows.first().map(|row| cell(row, 1).to_owned()).unwrap_or_default())
+    }
+
+    fn create_with_comment(create: String, _table: &str, comment: &str) -> Vec<String> {
+        vec![format!("{create} COMMENT '{comment}'")]
+    }
+
     fn is_indexable(kind: &str) -> bool {
         !["text", "blob"].iter().any(|end| types::base(kind).ends_with(end))
     }

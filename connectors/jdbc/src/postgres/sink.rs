@@ -154,6 +154,15 @@ impl SinkDialect for Postgres {
         Ok(Index::join(self.connection.query(&sql).await?.into_iter().filter_map(part)))
     }
 
+    async fn description(&mut self, table: &str) -> Result<String, PgError> {
+        let sql = format!("SELECT obj_description(to_regclass({}), 'pg_class')", literal(table));
+        Ok(self.connection.query(&sql).await?.into_iter().flatten().flatten().collect())
+    }
+
+    fn create_with_comment(create: String, table: &str, comment: &str) -> Vec<String> {
+        vec![create, format!("COMMENT ON TABLE {table} IS '{comment}'")]
+    }
+
     fn is_indexable(_kind: &str) -> bool {
         true
     }

@@ -81,6 +81,15 @@ pub trait SinkDialect: Dialect {
         table: &str,
     ) -> impl Future<Output = Result<Vec<Index>, Self::Error>> + Send;
 
+    /// Returns a text that contains a table's comment. In MySQL, it is the table's whole definition.
+    fn description(
+        &mut self,
+        table: &str,
+    ) -> impl Future<Output = Result<String, Self::Error>> + Send;
+
+    /// Extends `CREATE TABLE` to the statements that also set a comment, which needs no escapes.
+    fn create_with_comment(create: String, table: &str, comment: &str) -> Vec<String>;
+
     /// Returns true if a column of this type can be part of a key.
     fn is_indexable(kind: &str) -> bool;
 

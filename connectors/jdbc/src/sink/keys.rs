@@ -131,9 +131,17 @@ pub fn table_key(indexes: &[Index]) -> Option<&Index> {
     indexes.iter().find(|index| index.is_primary).or_else(pending)
 }
 
-/// Returns true if the table has had this key before its current key.
-pub fn is_former_key(indexes: &[Index], keys: &[SinkColumn]) -> bool {
-    former_key(indexes).is_some_and(|index| is_on(index, keys))
+/// Returns the comment of a table whose key may be changed for this topic's records. Any other table
+/// may have the key that its user or another connector needs.
+pub fn owner_comment(topic: &str) -> String {
+    format!("Ottla follows the key of topic {topic} in this table")
+}
+
+/// Returns true if a MySQL table's key has the record's key and further columns, and the table is
+/// partitioned. Each unique index of such a table must have the partitioning columns.
+pub fn is_extended_by_partitions(current: &Index, keys: &[SinkColumn], definition: &str) -> bool {
+    let shared = current.columns.iter().filter(|name| has_column(keys, name)).count();
+    shared == keys.len() && definition.contains(" PARTITION BY ")
 }
 
 fn former_key(indexes: &[Index]) -> Option<&Index> {

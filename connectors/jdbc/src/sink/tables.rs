@@ -17,7 +17,7 @@ use super::config::SinkConfig;
 use super::debezium::schemas;
 use super::dialect::{ColumnChange, ExistingColumn, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
-use super::keys::PendingKey;
+use super::keys::{PendingKey, owner_comment};
 use super::statements;
 use crate::precision::Precision;
 use crate::{DatabaseError, TableName};
@@ -151,7 +151,7 @@ impl TableCache {
         } else if record.value.value.is_null() {
             return Ok(None);
         } else {
-            editor.create(&mut existing, &columns).await
+            editor.create(&mut existing, &columns, &change.position.topic).await
         };
         let fixed_scales = self.fixed_scales.entry(table.clone()).or_default();
         adopt(config, &existing, fixed_scales, &mut columns);
@@ -454,6 +454,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         &mut self,
         existing: &mut Columns,
         all: &[SinkColumn],
+        topic: &str,
     ) -> Result<(), WriteError> {
         if !self.config.auto_create {
             return Err(ConnectError::connect(missing_table(self.config, &self.name)).into());
@@ -462,7 +463,14 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         let quotes = self.config.quotes::<D>();
         let keys = fields::keys_and_others(all).0;
         let sql = statements::create(quotes, &self.name, specifications, keys);
-        self.run_ddl(&sql).await?;
+        let steps = if self.config.migrates_keys() {
+            D::create_with_comment(sql, &self.name, &owner_comment(topic))
+        } else {
+            vec![sql]
+        };
+        for sql in steps {
+            self.run_ddl(&sql).await?;
+        }
         *existing = self.look_up().await?;
         Ok(())
     }

@@ -128,9 +128,13 @@ impl Pipeline {
         self.platform.worker().send(method, &format!("/connectors/{path}"), None).1
     }
 
-    fn stop_sink(&self) {
+    /// Makes the sink read its topics again.
+    fn replay(&self) {
         self.send("PUT", "sink/stop");
         until(|| self.send("GET", "sink/status"), |status| status.contains(r#""tasks":[]"#));
+        let response = self.send("DELETE", "sink/offsets");
+        assert!(response.contains("reset"), "{response}");
+        self.send("PUT", "sink/resume");
     }
 
     /// Waits until the source has deleted a former key, which follows its snapshot.
@@ -167,6 +171,21 @@ impl Pipeline {
 
     /// Waits until the sink has committed all records of a table.
     fn wait_for_sink(&self, table: &str) {
+        self.wait_for_offsets(table, |status| panic!("{status}"));
+    }
+
+    /// Runs the deletes that the sink's failures suggest, until it has committed all records.
+    fn delete_duplicates_until_applied(&self, tables: &[&str]) {
+        let repair = |status: &str| {
+            let statement = statements_in(status);
+            assert!(statement.starts_with("DELETE"), "{status}");
+            self.copy(&statement).expect(&statement);
+            self.send("POST", "sink/restart?includeTasks=true&onlyFailed=true");
+        };
+        tables.iter().for_each(|table| self.wait_for_offsets(table, repair));
+    }
+
+    fn wait_for_offsets(&self, table: &str, on_failure: impl Fn(&str)) {
         let runtime = Runtime::new().expect("the runtime starts");
         let lag = async || {
             let config = ConsumerConfig::new(&self.platform.node.address, Some("connect-sink"));
@@ -179,7 +198,9 @@ impl Pipeline {
         };
         let state = || {
             let status = self.send("GET", "sink/status");
-            assert!(!status.contains("FAILED"), "{status}");
+            if status.contains("FAILED") {
+                on_failure(&status);
+            }
             format!("{:?} for {table}: {status}", runtime.block_on(lag()))
         };
         until(state, |state| state.starts_with("Ok(0)"));
@@ -188,10 +209,13 @@ impl Pipeline {
     /// Waits until a sink fails, and returns the statements that it suggests.
     fn suggested_statements(&self, name: &str) -> String {
         let status = || self.send("GET", &format!("{name}/status"));
-        let status = until(status, |status| status.contains("FAILED"));
-        let (_, hint) = status.split_once("after you run: ").expect(&status);
-        hint.split("\\n").next().expect("a line").replace("\\\"", "\"")
+        statements_in(&until(status, |status| status.contains("FAILED")))
     }
+}
+
+fn statements_in(status: &str) -> String {
+    let (_, hint) = status.split_once("after you run: ").expect(status);
+    hint.split("\\n").next().expect("a line").replace("\\\"", "\"")
 }
 
 #[test]
@@ -249,14 +273,79 @@ fn created_tables_follow_a_new_key(
     expect_copies(&pipeline);
 
     // The records of both keys are one backlog, and meet tables that already have the new key.
-    pipeline.stop_sink();
-    let response = pipeline.send("DELETE", "sink/offsets");
-    assert!(response.contains("reset"), "{response}");
-    pipeline.send("PUT", "sink/resume");
-    pipeline.wait_for_sink("emptied");
+    pipeline.replay();
+    pipeline.delete_duplicates_until_applied(&["emptied"]);
     pipeline.platform.kill_worker();
     pipeline.platform.start_worker();
+    pipeline.delete_duplicates_until_applied(&tables);
+    // A restarted task notices a pending key at the table's next record.
+    for (table, .., key) in MIGRATIONS {
+        let column = key.split(',').next().expect("a key has a column");
+        pipeline.migrate(table, &format!("UPDATE $ SET {column} = {column}"));
+    }
     expect_copies(&pipeline);
+}
+
+#[test]
+fn a_sink_keeps_the_keys_and_rows_of_others_in_postgresql() {
+    let Some(source) = Database::start() else { return };
+    keys_and_rows_of_others_are_kept(source, None);
+}
+
+#[test]
+fn a_sink_keeps_the_keys_and_rows_of_others_in_mariadb() {
+    let (Some(source), Some(target)) = (Database::start(), mysql::Database::mariadb(&[])) else {
+        return;
+    };
+    keys_and_rows_of_others_are_kept(source, Some(target));
+}
+
+fn keys_and_rows_of_others_are_kept(source: Database, target: Option<mysql::Database>) {
+    let pipeline = Pipeline::start(source, target, &["t", "other"], 1);
+    for (table, key) in [("keyed", "id int, own"), ("named", "own")] {
+        let create = format!("CREATE TABLE {table} ({key} int PRIMARY KEY, tenant text, n int)");
+        pipeline.copy(&create).expect("the table is created");
+        pipeline.configure_sink(table, &["t"], &format!("table.name.format={table}"));
+        assert!(pipeline.suggested_statements(table).contains("ALTER TABLE"));
+        pipeline.expect_key(table, "own");
+    }
+
+    pipeline.configure_sink("sink", &["t"], "");
+    pipeline.migrate("t", "ALTER TABLE $ DROP CONSTRAINT $_pkey, ADD PRIMARY KEY (tenant, id)");
+    pipeline.wait_for_snapshot("t");
+    pipeline.wait_for_sink("t");
+    pipeline.configure_sink("second", &["other"], "table.name.format=t");
+    assert!(pipeline.suggested_statements("second").contains("ALTER TABLE"));
+    pipeline.expect_key("t", "id,tenant");
+}
+
+#[test]
+fn a_replay_deletes_no_row_of_another_writer() {
+    let Some(source) = Database::start() else { return };
+    let pipeline = Pipeline::start(source, None, &["t"], 1);
+    pipeline.configure_sink("sink", &["t"], "");
+    pipeline.migrate("t", "ALTER TABLE $ DROP CONSTRAINT $_pkey, ADD PRIMARY KEY (tenant, id)");
+    pipeline.wait_for_snapshot("t");
+    pipeline.wait_for_sink("t");
+    pipeline.copy("INSERT INTO t (id, tenant) VALUES (1, 'b')").expect("the row is inserted");
+    pipeline.replay();
+    assert!(pipeline.suggested_statements("sink").starts_with("DELETE"));
+    assert_eq!(pipeline.copy("SELECT count(*) FROM t").as_deref(), Ok("13"));
+}
+
+#[test]
+fn a_partitioned_table_of_mariadb_keeps_its_longer_key() {
+    let (Some(source), Some(target)) = (Database::start(), mysql::Database::mariadb(&[])) else {
+        return;
+    };
+    let pipeline = Pipeline::start(source, Some(target), &["t"], 1);
+    let create = "CREATE TABLE t (id int, tenant text, n int, PRIMARY KEY (id, n))
+        PARTITION BY HASH (n) PARTITIONS 2";
+    pipeline.copy(create).expect("the table is created");
+    pipeline.configure_sink("sink", &["t"], "");
+    pipeline.migrate("t", "UPDATE $ SET tenant = 'b'; DELETE FROM $ WHERE id = 3");
+    pipeline.expect_copy("t", "id, tenant, n");
+    until(|| pipeline.send("GET", "sink/status"), |status| status.contains("partitioned table"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_warnings::{resolve, skipped, warn};
+use ottla_connect_warnings::{resolve, warn};
 use ottla_connectors_cdc::attempts::now_ns;
 
 use super::{Columns, TableEditor, find, read_error};
@@ -18,7 +18,7 @@ use crate::sink::keys::{self, KeyStatements, Mismatch, PendingKey};
 /// Minimum time between two attempts to complete the pending keys.
 const COMPLETION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a task knows about the keys of its tables.
+/// The state of the keys of a task's tables.
 #[derive(Default)]
 pub struct TableKeys {
     /// The key that has been compared with a table's indexes, for each of its topics.
@@ -56,10 +56,13 @@ impl TableKeys {
         let may_alter = editor.config.migrates_keys() && !change.is_table_shared;
         *existing = editor.look_up().await?;
         if keys::mismatch::<D>(&editor.indexes().await?, existing, columns, may_alter).is_some() {
+            let found = editor.connection.description(&editor.name).await;
+            let description = found.map_err(|error| read_error(error, &editor.name))?;
+            let may_alter = may_alter && description.contains(&keys::owner_comment(&origin.1));
             // Another task may be at the same point.
             editor.lock_key(may_alter).await?;
             *existing = editor.look_up().await?;
-            editor.change_key(existing, columns, change, may_alter).await?;
+            editor.change_key(existing, columns, change, &description, may_alter).await?;
             editor.unlock_key().await?;
             *existing = editor.look_up().await?;
         }
@@ -141,6 +144,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         existing: &Columns,
         columns: &[SinkColumn],
         change: &Change<'_>,
+        description: &str,
         may_alter: bool,
     ) -> Result<(), WriteError> {
         let indexes = self.indexes().await?;
@@ -149,6 +153,19 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         };
         let quotes = self.config.quotes::<D>();
         let keys = keys_and_others(columns).0;
+        if D::UPSERTS_BY_ANY_INDEX
+            && let Mismatch::OtherKey(current) = mismatch
+            && keys::is_extended_by_partitions(current, keys, description)
+        {
+            let message = format!(
+                "the partitioned table {} has the key ({}), so an upsert adds a row if one of these \
+                 values has changed",
+                self.name,
+                current.columns.join(", ")
+            );
+            warn(&format!("partitions of {}", change.table.full_name()), message);
+            return Ok(());
+        }
         let mut names = Vec::new();
         let mut additions = Vec::new();
         let mut steps = Vec::new();
@@ -187,13 +204,19 @@ impl<D: SinkDialect> TableEditor<'_, D> {
                 for sql in std::mem::take(&mut steps) {
                     self.run_ddl(&sql).await?;
                 }
-                self.remove_duplicates(&statements, keys::is_former_key(&indexes, keys)).await?;
+                self.check_duplicates(&statements).await?;
             }
             steps.extend(statements.replace::<D>(&indexes, additions, is_pending, now_ns()));
         }
         if !may_alter {
-            let sharing = if change.is_table_shared { ", which other topics may use" } else { "" };
-            let cause = format!("has the key ({}){sharing}", current.columns.join(", "));
+            let reason = if change.is_table_shared {
+                ", which other topics may use"
+            } else if self.config.migrates_keys() {
+                ", and is not marked as created for this topic"
+            } else {
+                ""
+            };
+            let cause = format!("has the key ({}){reason}", current.columns.join(", "));
             return Err(self.key_error(&names, &cause, &steps));
         }
         for sql in steps {
@@ -202,31 +225,15 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         Ok(())
     }
 
-    /// Ensures that no two rows share their values of a new key.
-    ///
-    /// A table returns to its former key if records from before the change are replayed. The later
-    /// records, which include the source's snapshot, then write the deleted rows again.
-    async fn remove_duplicates(
-        &mut self,
-        statements: &KeyStatements<'_>,
-        is_former_key: bool,
-    ) -> Result<(), WriteError> {
+    /// Fails if two rows share their values of a new key. The sink does not delete these rows, because
+    /// they may be from another writer, which would not send them again.
+    async fn check_duplicates(&mut self, statements: &KeyStatements<'_>) -> Result<(), WriteError> {
         if !self.finds(&format!("{} LIMIT 1", statements.find_duplicates())).await? {
             return Ok(());
         }
-        let sql = statements.delete_duplicates();
-        if !is_former_key || !self.config.deletes {
-            let cause =
-                "has rows that share their values of that key, which the source must send again";
-            return Err(self.key_error(statements.columns, cause, &[sql]));
-        }
-        let message = format!(
-            "records of {} have its former key again, so the rows that share that key were deleted; \
-             hint: if the source takes no automatic snapshots, request a snapshot",
-            self.name
-        );
-        skipped(&message, &message);
-        self.run(&sql).await
+        let cause =
+            "has rows that share their values of that key, which the source must send again";
+        Err(self.key_error(statements.columns, cause, &[statements.delete_duplicates()]))
     }
 
     fn key_error(&self, key: &[String], cause: &str, steps: &[String]) -> WriteError {
