@@ -15,6 +15,16 @@ pub(crate) fn strings(items: impl IntoIterator<Item = impl Into<String>>) -> Jso
 /// Converts a value for a result row. Decimals become numbers, and dates and times become strings.
 #[must_use]
 pub fn datum(value: &Datum) -> Json {
+    convert(value, false)
+}
+
+/// Like [`datum`], but a JSON document is a string, because ksqlDB's clients know no such type.
+pub(crate) fn rest_datum(value: &Datum) -> Json {
+    convert(value, true)
+}
+
+fn convert(value: &Datum, quotes_documents: bool) -> Json {
+    let datum = |part: &Datum| convert(part, quotes_documents);
     match value {
         Datum::Null => Json::Null,
         Datum::Boolean(value) => Json::Boolean(*value),
@@ -25,6 +35,7 @@ pub fn datum(value: &Datum) -> Json {
         | Datum::Time(_)
         | Datum::Timestamp(_)
         | Datum::Interval(_) => text(value.to_string()),
+        Datum::Json(_) | Datum::Jsonb(_) if quotes_documents => text(value.to_string()),
         Datum::Json(document) => Json::parse_exact(&**document).unwrap_or(Json::Null),
         Datum::Jsonb(document) => document.to_json(),
         Datum::Bytes(bytes) => text(STANDARD.encode(bytes)),

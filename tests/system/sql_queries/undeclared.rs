@@ -168,7 +168,10 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
 async fn array_in_a_field_of_mixed_types_stays_json() {
     let sql = SqlNode::start().await;
     topic_with(&sql, "mixed", [r#"{"a":["x, y",null]}"#, r#"{"a":"z"}"#]).await;
-    assert_eq!(answer(&sql, "SELECT a->>0 FROM mixed;").await, json!([["x, y"], [null]]));
+    assert_eq!(
+        answer(&sql, "SELECT JSONB_TYPEOF(a) FROM mixed;").await,
+        json!([["array"], ["string"]])
+    );
     let push = "SELECT LCASE(a) FROM mixed EMIT CHANGES LIMIT 2;";
     assert_eq!(answer(&sql, push).await, json!([[r#"["x, y",null]"#], ["z"]]));
 }

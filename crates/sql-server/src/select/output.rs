@@ -17,7 +17,7 @@ use ottla_sql::types::{Column, SqlType, column_list};
 use super::notices::Notices;
 use super::warnings::Warning;
 use super::{QueryResult, ResultItem, RowStream};
-use crate::json::{datum, number, object, strings, text};
+use crate::json::{number, object, rest_datum, strings, text};
 
 /// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,9 +95,10 @@ impl Encoder {
         let head = match response_format {
             ResponseFormat::Objects => {
                 // ksqlDB's client parses the schema, and requires the precision of a `DECIMAL`.
-                let declarable = |column: &Column| Column {
-                    kind: column.kind.replace(&|kind| *kind == SqlType::Numeric, &SqlType::Double),
-                    ..column.clone()
+                let declarable = |column: &Column| {
+                    let kind = column.kind.for_ksqldb_clients();
+                    let kind = kind.replace(&|part| *part == SqlType::Numeric, &SqlType::Double);
+                    Column { kind, ..column.clone() }
                 };
                 let columns: Vec<_> = result.columns.iter().map(declarable).collect();
                 let schema = text(column_list(&columns));
@@ -122,7 +123,12 @@ impl Encoder {
                 ("columnNames", strings(result.columns.iter().map(|column: &Column| &column.name))),
                 (
                     "columnTypes",
-                    strings(result.columns.iter().map(|column| column.kind.to_string())),
+                    strings(
+                        result
+                            .columns
+                            .iter()
+                            .map(|column| column.kind.for_ksqldb_clients().to_string()),
+                    ),
                 ),
             ]),
         };
@@ -262,7 +268,7 @@ pub(crate) fn deletion_object(content: RowContent) -> Json {
 }
 
 fn values(row: &[Datum]) -> Json {
-    Json::Array(row.iter().map(datum).collect())
+    Json::Array(row.iter().map(rest_datum).collect())
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ fn the_console_shows_a_view_in_its_flow_and_reports_a_value_that_does_not_fit() 
     }
 
     produce(r#"{"price": 1.5}"#);
-    wait_for_page(console, "/queries", &["INCOMPLETE", "does not fit the inferred type BIGINT"]);
-    wait_for_page(console, "/", &["maintains the view TOTAL, which is INCOMPLETE"]);
-    let (_, warnings) = sql.prompt("SELECT * FROM total;");
-    assert!(warnings.contains("The view TOTAL is INCOMPLETE"), "{warnings}");
+    wait_for_page(console, "/queries", &["ERROR", "does not fit the inferred type BIGINT"]);
+    wait_for_page(console, "/", &["maintains the view TOTAL, which is unreadable"]);
+    let error = runtime.block_on(sql.rows("SELECT * FROM total;")).expect_err("a failed row");
+    assert!(error.contains("The view TOTAL has failed"), "{error}");
 }
