@@ -44,7 +44,7 @@ const PHRASES: &[(&str, SqlState)] = &[
     ("valid character", SqlState::ProgramLimitExceeded),
 ];
 
-/// What a query does with a row that cannot be computed or read.
+/// A query's response to a row that cannot be computed or read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnError {
     #[default]

@@ -1,6 +1,7 @@
 """Behavior that PostgreSQL cannot judge: subscriptions, writes without transactions, loads, and several servers."""
 
 import threading
+import uuid
 from collections.abc import Iterator
 
 import psycopg
@@ -10,6 +11,7 @@ from harness import BINARY, TIMEOUT_SECONDS, OttlaProcess, eventually, propertie
 from node import PORT, collect_notices, connect, create_stream, running_node, session
 from postgres_server import postgres_tool
 from psycopg.rows import dict_row
+from psycopg.types.json import Jsonb
 
 CLEAN_CSV = 'id,name\n1,Zoë\n2,"a, b"\n'
 ROWS = [(1, "Zoë"), (2, "a, b")]
@@ -156,6 +158,16 @@ def test_subscription_sends_changes_until_it_is_canceled(place: Place, connectio
         with pytest.raises(psycopg.errors.QueryCanceled):
             next(rows)
         assert subscriber.execute("SELECT 1").fetchone() == (1,)
+
+
+def test_documents_and_uuids_keep_their_types(connection: psycopg.Connection) -> None:
+    connection.execute("CREATE STREAM docs (id UUID, doc JSONB) WITH (KAFKA_TOPIC='docs', PARTITIONS=1, VALUE_FORMAT='PROTOBUF')")
+    row = (uuid.uuid4(), {"a": 1, "b": 2})
+    connection.execute("INSERT INTO docs VALUES (%s, %s), (NULL, NULL)", [row[0], Jsonb(row[1])])
+    assert connection.execute("SELECT id, doc FROM docs").fetchall() == [row, (None, None)]
+    assert connection.execute("SELECT doc - %s FROM docs WHERE id = %s", ["a", row[0]]).fetchall() == [({"b": 2},)]
+    median = "SELECT PERCENTILE_CONT(%s) WITHIN GROUP (ORDER BY (doc->'b')::INT) FROM docs"
+    assert connection.execute(median, [0.5]).fetchall() == [(2.0,)]
 
 
 def test_statement_timeout_ends_a_query(connection: psycopg.Connection, stream: str) -> None:

@@ -212,12 +212,14 @@ impl Compiler<'_> {
             );
         };
         let kind = fields[index].1.clone();
-        Ok(TypedExpr::new(kind, move |scope| match (typed.eval)(scope)? {
+        let used_columns = Arc::clone(&typed.used_columns);
+        let field = TypedExpr::new(kind, move |scope| match (typed.eval)(scope)? {
             Datum::Struct(fields) => {
                 Ok(fields.get(index).map(|(_, value)| value.clone()).unwrap_or_default())
             }
             _ => Ok(Datum::Null),
-        }))
+        });
+        Ok(TypedExpr { used_columns, ..field })
     }
 
     fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<TypedExpr> {

@@ -72,6 +72,7 @@ impl Compiler<'_> {
         let kind = match (self.compile_expression(other)?.kind, operator) {
             (Some(SqlType::Interval), Arithmetic::Multiply | Arithmetic::Divide) => SqlType::Double,
             (Some(kind), Arithmetic::Add) if kind.is_temporal() => SqlType::Interval,
+            (Some(SqlType::Jsonb), _) => SqlType::String,
             (Some(kind), _) => kind,
             (None, _) => return Ok(()),
         };

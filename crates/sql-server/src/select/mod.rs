@@ -24,7 +24,7 @@ use ottla_sql::datum::Row;
 use ottla_sql::engine::{ResultRow, SelectPlan, ViewStores};
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Expr, Query, Statement};
-use ottla_sql::types::Column;
+use ottla_sql::types::{Column, SqlType};
 use ottla_streams::StreamsConfig;
 use tokio::sync::mpsc;
 
@@ -251,8 +251,11 @@ async fn plan(
     let requested = session.requested_language(&metastore.engine);
     let uses_defaults =
         session.properties.is_empty() && session.functions.is_none() && session.inferred.is_empty();
-    let is_source = metastore.engine.catalog.sources.contains_key(&query.from.name);
-    if uses_defaults && is_source && is_quick_to_plan(query, text) {
+    // The server's engine would turn the types that ksqlDB lacks into strings.
+    let is_unchanged = |column: &Column| !column.kind.any(&SqlType::is_text_in_ksqldb);
+    let source = metastore.engine.catalog.sources.get(&query.from.name);
+    let is_plain = source.is_some_and(|source| source.columns.iter().all(is_unchanged));
+    if uses_defaults && is_plain && is_quick_to_plan(query, text) {
         return Ok(metastore.engine.plan_select(query, requested, views)?);
     }
     let mut engine = metastore.engine.clone();

@@ -38,7 +38,7 @@ pub struct PullQuery {
     pub limit: Option<usize>,
     /// Receives the errors of expressions, without a query ID.
     pub reporter: Option<ErrorReporter>,
-    /// What the query does with a failed row, or `None` if its failed operations are NULL. The
+    /// The query's response to a failed row, or `None` if its failed operations are NULL. The
     /// reporter gets each failed row in either case.
     pub on_error: Option<OnError>,
     /// The first step reads the columns of [`Source::row_columns`].

@@ -56,7 +56,7 @@ pub(crate) struct SourceReader {
     environment: QueryEnvironment,
 }
 
-/// What has become of a record.
+/// The result of reading a record.
 enum Outcome {
     /// A row with this time.
     Row(i64),

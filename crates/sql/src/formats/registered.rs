@@ -285,6 +285,8 @@ pub(super) fn adapt(
 ) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
+        // Protobuf writes NULL as the empty value, which these types do not have.
+        (Datum::String(text), _) if text.is_empty() && kind.is_text_in_ksqldb() => Datum::Null,
         (Datum::Struct(fields), SqlType::Struct(target_fields)) => {
             let field = |(name, kind): &(String, SqlType)| {
                 budget.spend_values(1)?;
@@ -322,6 +324,9 @@ pub(super) fn adapt(
                 && let (Some(Datum::Integer(scale)), Some(Datum::Bytes(digits))) =
                     (member(fields, "scale"), member(fields, "value")) =>
         {
+            if digits.is_empty() {
+                return Ok(Datum::Null);
+            }
             exact::convert(&decimal(BigInt::from_signed_bytes_be(digits), *scale), kind)?
         }
         (value, _) if kind.is_json() && value.as_str().is_none() => {

@@ -12,6 +12,7 @@ use crate::parser::syntax::{Comparison, Expr, JoinType, WindowKind};
 pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
     let is_continuous = graph.is_continuous();
     let is_relational = graph.is_relational();
+    let fails_rows = graph.fails_rows();
     for &id in relations.iter().rev() {
         take_from_references(graph, id, &graph.readers(relations, id));
         let (earlier, rest) = graph.relations.split_at_mut(id);
@@ -38,6 +39,22 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
             }
             Step::Compute(_) | Step::TableFunctions(_) | Step::Windows { .. } => {
                 push(filters, &mut earlier[inputs[0]]);
+            }
+            // The rows that a later condition rejects must not fail. Earlier rules keep their plans.
+            Step::Aggregate { aggregate, .. }
+                if fails_rows && aggregate.window.is_none() && !aggregate.groups.is_empty() =>
+            {
+                let is_uniform = |column: &ColumnId| !graph.columns[*column].kind.has_spellings();
+                let groups = aggregate.groups.iter().copied().filter(is_uniform).collect();
+                earlier[inputs[0]].filters.extend(take_terms(filters, &groups));
+            }
+            Step::Union(outputs) if fails_rows => {
+                for term in take_terms(filters, &outputs.keys().copied().collect()) {
+                    for (branch, &input) in inputs.iter().enumerate() {
+                        let own = |column| Expr::Resolved(outputs[&column][branch]);
+                        earlier[input].filters.push(replace_columns(&term, own));
+                    }
+                }
             }
             Step::Rank { rank, number, .. } => {
                 if let Some(limit) = highest_number(filters, *number).map(|limit| limit.max(1)) {

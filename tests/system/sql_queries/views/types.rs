@@ -23,7 +23,7 @@ async fn every_format_holds_the_types_that_ksqldb_lacks() {
     let sql = SqlNode::start().await;
     sql.execute(ITEMS).await.expect("the table is filled");
     let query = "SELECT id, price::NUMERIC AS price, doc::JSON AS text, doc::JSONB AS doc, \
-                 ARRAY[id / 3.0] AS thirds, id * INTERVAL '1 mon 1.5 hours' AS span, \
+                 ARRAY[id / 3.0, NULL] AS thirds, ARRAY[doc::JSONB, NULL] AS docs, id * INTERVAL '1 mon 1.5 hours' AS span, \
                  MD5(price)::UUID AS token FROM items";
     for format in ["JSON", "AVRO", "PROTOBUF", "JSON_SR"] {
         let view = format!("as_{format}");

@@ -169,7 +169,7 @@ impl Binder<'_> {
             values.iter().map(|value| self.graph.type_of(value)).collect::<Result<_>>()?;
         let constant = |value: &Expr| match value {
             Expr::Literal(value) => Some(value.clone()),
-            _ => None,
+            other => other.as_typed_constant().cloned(),
         };
         let constants: Vec<_> = values.iter().map(constant).collect();
         let texts: Vec<_> = values.iter().map(|value| self.graph.text(value)).collect();

@@ -17,12 +17,14 @@ use super::{Binder, Computed};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Comparison, Expr, JoinType, Location};
+use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{
     may_fail, only_if, reads_outer, replace_outer, volatile_function,
 };
 use crate::standard::graph::{ColumnId, JoinStep, Relation, RelationId, Role, Step};
 use crate::standard::plan::JoinOutput;
+use crate::types::SqlType;
 
 /// A subquery that can be joined with its outer rows.
 pub(super) struct Decorrelated {
@@ -97,6 +99,8 @@ impl Binder<'_> {
         if columns.is_empty() {
             return Ok(Decorrelated { outer: outer_rows, rows: subquery, pairs: Vec::new() });
         }
+        let (outer_rows, columns) = self.with_spellings(outer_rows, columns, location)?;
+        let columns = &columns;
         let correlated = self.correlated_relations(subquery, columns);
         let mut rewriting = Rewriting {
             outer_rows,
@@ -114,6 +118,26 @@ impl Binder<'_> {
             None => outer_rows,
         };
         Ok(Decorrelated { outer, rows, pairs: extra.into_iter().map(Into::into).collect() })
+    }
+
+    /// Adds the text of each column whose equal values a subquery can tell apart, as it can `1 month`
+    /// and `30 days`. The domain then has both.
+    fn with_spellings(
+        &mut self,
+        outer_rows: RelationId,
+        columns: &BTreeSet<ColumnId>,
+        location: Location,
+    ) -> Result<(RelationId, BTreeSet<ColumnId>)> {
+        let mut texts = Computed::new();
+        let mut all = columns.clone();
+        let is_postgresql = self.graph.planner.rules == Rules::Postgresql;
+        for &column in columns {
+            if is_postgresql && self.graph.columns[column].kind.has_spellings() {
+                let text = Expr::Cast(Box::new(Expr::Resolved(column)), SqlType::String);
+                all.insert(self.column_for(text, &mut texts)?);
+            }
+        }
+        Ok((self.compute(outer_rows, texts, location)?, all))
     }
 
     fn correlated_relations(
