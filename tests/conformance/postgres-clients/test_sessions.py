@@ -161,7 +161,7 @@ def test_subscription_sends_changes_until_it_is_canceled(place: Place, connectio
 
 
 def test_documents_and_uuids_keep_their_types(connection: psycopg.Connection) -> None:
-    connection.execute("CREATE STREAM docs (id UUID, doc JSONB) WITH (KAFKA_TOPIC='docs', PARTITIONS=1, VALUE_FORMAT='PROTOBUF')")
+    connection.execute("CREATE STREAM docs (id UUID, doc JSONB) WITH (KAFKA_TOPIC='docs', PARTITIONS=1, VALUE_FORMAT='PROTOBUF_NOSR')")
     row = (uuid.uuid4(), {"a": 1, "b": 2})
     connection.execute("INSERT INTO docs VALUES (%s, %s), (NULL, NULL)", [row[0], Jsonb(row[1])])
     assert connection.execute("SELECT id, doc FROM docs").fetchall() == [row, (None, None)]
