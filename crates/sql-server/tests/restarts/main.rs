@@ -470,7 +470,7 @@ fn commands_from_a_newer_release_are_not_interpreted() {
     let column = |kind: &str| format!(r#""columns":[{{"name":"X","type":"{kind}"}}]"#);
     // One plan has an unknown type, and the other has an unsupported version.
     let unknown = [
-        format!(r#"{{"version":1,"source":{{"name":"Z",{},{SOURCE}}}}}"#, column("INTERVAL")),
+        format!(r#"{{"version":1,"source":{{"name":"Z",{},{SOURCE}}}}}"#, column("POINT")),
         format!(r#"{{"version":99,"source":{{"name":"Z",{},{SOURCE}}}}}"#, column("INTEGER")),
     ];
     let cluster = Cluster::start();
@@ -483,13 +483,7 @@ fn commands_from_a_newer_release_are_not_interpreted() {
              CREATE STREAM c AS SELECT * FROM a;"
         ));
         assert_eq!(sql.queries(), running(&["CSAS_B_1", "CSAS_C_2"]));
-        write_newer_command(
-            &cluster,
-            service,
-            3,
-            "CREATE STREAM z (x INTERVAL) WITH (…);",
-            &unknown,
-        );
+        write_newer_command(&cluster, service, 3, "CREATE STREAM z (x POINT) WITH (…);", &unknown);
         let query = r#""query":{"id":"CSAS_D_4","reads":["A"],"writes":"D"}"#;
         let source = format!(r#""source":{{"name":"D",{},{SOURCE}}}"#, column("INTEGER"));
         let plan = format!(r#"{{"version":1,{source},{query}}}"#);

@@ -117,10 +117,9 @@ fn delete_and_compact(platform: &Platform) {
         "--topic users --from-beginning --max-messages 1 --formatter-property print.key=true";
     until_true("the tombstone is gone", || {
         write_user(platform, "second", Some("2"));
-        !platform
-            .cluster
-            .tool("console-consumer", &Vec::from_iter(read.split(' ')))
-            .contains("first")
+        let oldest = platform.cluster.tool("console-consumer", &Vec::from_iter(read.split(' ')));
+        // Only the records after the tombstone have this value.
+        oldest.contains("second\t2")
     });
 }
 
