@@ -21,7 +21,7 @@ pub enum Edit<'a> {
 }
 
 impl Jsonb {
-    /// Evaluates `||`. Unless both operands are objects, one that is no array counts as an element.
+    /// Evaluates `||`. Unless both operands are objects, a scalar or an object becomes an element.
     #[must_use]
     pub fn concatenated(&self, other: &Self) -> Self {
         fn elements(value: &Jsonb) -> &[Jsonb] {

@@ -20,7 +20,7 @@ pub(super) fn embedded(value: &Datum) -> Json {
         }
         _ => unreachable!("the value is a document"),
     };
-    // The record adds levels of its own.
+    // The enclosing record adds more levels.
     let is_plain =
         |json: &Json| !json.is_null() && wrapped(json).is_none() && depth(json) < DEPTH_MAX / 2;
     exact
