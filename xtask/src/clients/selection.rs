@@ -48,7 +48,7 @@ const AREAS: [(&str, &str); 21] = [
     // Only long suites use these paths.
     (
         "tests/conformance/change-data tests/conformance/debezium tests/conformance/iceberg \
-         tests/conformance/released",
+         tests/conformance/postgres-answers tests/conformance/released",
         "",
     ),
     // Only the Rust tests and the linters use these paths.

@@ -76,6 +76,7 @@ fn long(root: &Path) -> Result<Vec<TestSuite>> {
         TestSuite::new("connect-group", 4.5, &["conformance", "connect"]),
         TestSuite::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
         TestSuite::new("iceberg", 3.5, &["conformance", "iceberg"]),
+        TestSuite::new("postgres-answers", 4.0, &["conformance", "postgres-answers"]),
         TestSuite::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
         TestSuite::new("mirrors", 5.5, &["conformance", "mirrors"]),
         TestSuite::new(

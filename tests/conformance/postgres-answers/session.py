@@ -1,0 +1,72 @@
+"""Sends one query to both servers, and records the outcome."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from compare import Outcome, judge
+from mirror import mirror_tables, mirror_zone
+from report import Report
+from servers import Answer, Subject, execute
+
+WRONG = {Outcome.DIFFERENT, Outcome.MISSED_ERROR, Outcome.CRASHED}
+
+
+@dataclass
+class Session:
+    # A connection to PostgreSQL.
+    reference: Any
+    subject: Subject
+    report: Report
+
+    def prepare(self, sql: str, data: bytes | None = None) -> Answer:
+        """Runs a statement in PostgreSQL that must succeed."""
+        answer = execute(self.reference, sql, data)
+        if answer.state:
+            raise RuntimeError(f"{sql}: {answer.state} {answer.message}")
+        return answer
+
+    def mirror(self, sql: str) -> list[str]:
+        """Copies the tables that `sql` names, and the time zone. Returns a description of each failure."""
+        return mirror_tables(self.reference, self.subject, sql) + mirror_zone(self.reference, self.subject)
+
+    def check(
+        self,
+        place: str,
+        sql: str,
+        failures: list[str],
+        *,
+        must_answer: bool = False,
+        must_accept_data: bool = False,
+        notes: tuple[str, ...] = (),
+    ) -> Outcome | None:
+        """Returns None if PostgreSQL rejects the query, except with a data error.
+
+        `failures` is the result of `mirror`. With `must_answer`, a refusal fails the suite. With `must_accept_data`, a data error
+        that PostgreSQL does not raise is a difference.
+        """
+        zone = self.reference.info.parameter_status("TimeZone")
+        expected = execute(self.reference, sql)
+        if expected.state and not expected.is_data_error():
+            self.report.counts["invalid"] += 1
+            if must_answer:
+                self.report.failed += 1
+                self.report.describe(f"invalid {place}", sql, [], expected, Answer())
+            return None
+        has_zone = self.subject.zone == zone
+        actual = self.subject.execute(sql)
+        outcome, reason = judge(self.reference, sql, expected, actual)
+        if must_accept_data and outcome == Outcome.REFUSED and actual.is_data_error():
+            outcome, reason = Outcome.DIFFERENT, "a data error instead of a value"
+        if not has_zone and outcome in (Outcome.DIFFERENT, Outcome.MISSED_ERROR) and reason not in ("names", "types"):
+            outcome, reason = Outcome.REFUSED, "the answer differs after a refused time zone"
+        self.report.counts[outcome] += 1
+        if outcome == Outcome.EQUAL and not expected.state and all(value in (None, "0") for row in expected.rows for value in row):
+            self.report.counts["empty"] += 1
+        if outcome in WRONG or (must_answer and outcome == Outcome.REFUSED):
+            self.report.failed += 1
+        elif outcome == Outcome.EQUAL:
+            self.report.passed += 1
+        if outcome != Outcome.EQUAL:
+            heading = f"{outcome} {place} ({zone}){': ' if reason else ''}{reason}"
+            self.report.describe(heading, sql, [*notes, *failures], expected, actual)
+        return outcome
