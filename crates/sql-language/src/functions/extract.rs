@@ -37,9 +37,10 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
 }
 
 fn extract_from_interval(field: &str, interval: &Datum) -> Result<Decimal, String> {
-    let Datum::Interval(interval @ Interval { months, days, ms }) = *interval else {
+    let Datum::Interval(interval @ Interval { months, days, .. }) = *interval else {
         unreachable!("the signature has an interval")
     };
+    let ms = interval.time_ms();
     let thousandths = match field {
         "YEAR" => months / 12 * 1000,
         "QUARTER" => (months % 12 / 3 + 1) * 1000,
@@ -54,7 +55,7 @@ fn extract_from_interval(field: &str, interval: &Datum) -> Result<Decimal, Strin
     Ok(Decimal::new(thousandths, 3))
 }
 
-pub(super) fn extract(field: &str, epoch_ms: i64) -> CallResult {
+fn extract(field: &str, epoch_ms: i64) -> CallResult {
     // Unlike jiff's timestamps, its civil times include all of 9999-12-31, which often means "forever".
     let epoch = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
     let time = epoch

@@ -13,6 +13,8 @@ pub struct Ranking {
 pub enum Measure {
     /// Interpolates between the two values around this fraction of the group.
     Continuous(f64),
+    /// Like `Continuous`, but rounds an interval to milliseconds, as ksqlDB's statements do.
+    ContinuousMs(f64),
     /// The first value at or after this fraction of the group.
     Discrete(f64),
     /// The first of the most frequent values.
@@ -25,6 +27,7 @@ pub struct Position {
     pub index: usize,
     /// How far the result lies from the value at `index` toward the next one, from 0 to below 1.
     pub weight: f64,
+    rounds_to_ms: bool,
 }
 
 impl Measure {
@@ -32,13 +35,14 @@ impl Measure {
     pub fn position(self, count: usize) -> Option<Position> {
         let last = count.checked_sub(1)?;
         match self {
-            Self::Continuous(fraction) => {
+            Self::Continuous(fraction) | Self::ContinuousMs(fraction) => {
                 let position = fraction * last as f64;
-                Some(Position { index: position as usize, weight: position.fract() })
+                let rounds_to_ms = matches!(self, Self::ContinuousMs(_));
+                Some(Position { index: position as usize, weight: position.fract(), rounds_to_ms })
             }
             Self::Discrete(fraction) => {
                 let number = (fraction * count as f64).ceil() as usize;
-                Some(Position { index: number.saturating_sub(1), weight: 0.0 })
+                Some(Position { index: number.saturating_sub(1), weight: 0.0, rounds_to_ms: false })
             }
             Self::Mode => None,
         }
@@ -66,8 +70,13 @@ impl Position {
             (Datum::Double(value), Datum::Double(next)) => {
                 Datum::Double(value + self.weight * (next - value))
             }
+            (Datum::Interval(value), Datum::Interval(next)) if self.rounds_to_ms => {
+                let gap = next.plus_ksqldb(value.negated());
+                let part = gap.and_then(|gap| gap.scaled_ksqldb(|field| field * self.weight));
+                part.and_then(|part| value.plus_ksqldb(part)).map_or(Datum::Null, Datum::Interval)
+            }
             (Datum::Interval(value), Datum::Interval(next)) => {
-                let gap = next.plus(value.negated());
+                let gap = next.minus(*value);
                 let part = gap.and_then(|gap| gap.scaled(|field| field * self.weight));
                 part.and_then(|part| value.plus(part)).map_or(Datum::Null, Datum::Interval)
             }

@@ -7,8 +7,8 @@ use super::aggregates::{Collect, nested};
 use super::ranking::{Measure, Ranking};
 use super::{CallResult, FunctionRegistry, array_arg, string_arg};
 use crate::datum::Datum;
-use crate::interval::Interval;
-use crate::rules::Collation;
+use crate::interval::{self, Interval};
+use crate::rules::{Collation, Rules};
 use crate::types::SqlType;
 
 /// The result type and the implementation for some arguments.
@@ -30,13 +30,8 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         Ok((SqlType::String, Arc::new(join)))
     });
     add_ranking(functions, "MEDIAN", "DOUBLE", |_| Ok(Measure::Continuous(0.5)));
+    register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::ContinuousMs));
     for direction in ["", ", !BOOLEAN"] {
-        for kind in ["DOUBLE", "INTERVAL"] {
-            let params = format!("{kind}, !DOUBLE{direction}");
-            add_ranking(functions, "PERCENTILE_CONT", &params, |constants| {
-                fraction(&constants[0]).map(Measure::Continuous)
-            });
-        }
         add_ranking(functions, "PERCENTILE_DISC", &format!("T, !DOUBLE{direction}"), |constants| {
             fraction(&constants[0]).map(Measure::Discrete)
         });
@@ -44,22 +39,50 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     }
 }
 
-/// Registers `SUM` and `AVG` of intervals.
-pub(super) fn register_interval_sums(functions: &mut FunctionRegistry) {
-    fn total(values: &[Datum], divisor: impl Fn(usize) -> f64) -> CallResult {
-        let lengths: Vec<_> = values.iter().filter_map(as_interval).collect();
-        let sum = lengths.iter().try_fold(Interval::default(), |sum, length| sum.plus(*length));
-        let result = sum
-            .filter(|_| !lengths.is_empty())
-            .and_then(|sum| sum.scaled(|field| field / divisor(lengths.len())));
-        Ok(result.map_or(Datum::Null, Datum::Interval))
+/// Registers the functions that have another result in PostgreSQL's language.
+pub(super) fn register_postgresql(functions: &mut FunctionRegistry) {
+    register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::Continuous));
+}
+
+fn register_continuous(
+    functions: &mut FunctionRegistry,
+    measure: fn(&[Datum]) -> Result<Measure, String>,
+) {
+    for direction in ["", ", !BOOLEAN"] {
+        for kind in ["DOUBLE", "INTERVAL"] {
+            let params = format!("{kind}, !DOUBLE{direction}");
+            add_ranking(functions, "PERCENTILE_CONT", &params, measure);
+        }
     }
-    add_whole_group(functions, "SUM", "INTERVAL", |_| {
-        Ok((SqlType::Interval, Arc::new(|values: &[Datum]| total(values, |_| 1.0))))
-    });
-    add_whole_group(functions, "AVG", "INTERVAL", |_| {
-        Ok((SqlType::Interval, Arc::new(|values: &[Datum]| total(values, |count| count as f64))))
-    });
+}
+
+/// Registers `SUM` and `AVG` of intervals.
+pub(super) fn register_interval_sums(functions: &mut FunctionRegistry, rules: Rules) {
+    for (name, is_average) in [("SUM", false), ("AVG", true)] {
+        add_whole_group(functions, name, "INTERVAL", move |_| {
+            let total = move |values: &[Datum]| interval_total(values, is_average, rules);
+            Ok((SqlType::Interval, Arc::new(total)))
+        });
+    }
+}
+
+fn interval_total(values: &[Datum], is_average: bool, rules: Rules) -> CallResult {
+    let mut lengths = values.iter().filter_map(as_interval);
+    let count = lengths.clone().count();
+    if count == 0 {
+        return Ok(Datum::Null);
+    }
+    let divisor = if is_average { count as f64 } else { 1.0 };
+    if rules != Rules::Postgresql {
+        let sum = lengths.try_fold(Interval::default(), Interval::plus_ksqldb);
+        let result = sum.and_then(|sum| sum.scaled_ksqldb(|field| field / divisor));
+        return Ok(result.map_or(Datum::Null, Datum::Interval));
+    }
+    let mut result = lengths.try_fold(Interval::default(), Interval::plus);
+    if is_average {
+        result = result.and_then(|sum| sum.scaled(|field| field / divisor));
+    }
+    interval::in_range(result).map(Datum::Interval)
 }
 
 pub(super) fn add_whole_group(

@@ -1,7 +1,7 @@
 //! Checks the constant arguments of a call and the memory that it needs, and finds the type that
 //! its constants give it.
 
-use super::{extract, format, regex, rounding, to_char};
+use super::{format, regex, rounding, time};
 use crate::datum::{Datum, ELEMENT_BYTES, heap_bytes};
 use crate::functions::growth::Growth;
 use crate::functions::{self, array_arg, string_arg};
@@ -15,12 +15,11 @@ pub fn check_constant(
     kinds: &[Option<SqlType>],
 ) -> Result<(), String> {
     let Some(value) = constants[index] else { return Ok(()) };
+    if let Some(outcome) = time::check_constant(function, index, value, kinds) {
+        return outcome;
+    }
     match (function, index, value.as_str()) {
-        ("DATE_PART", 0, Some(name)) => crate::time::field(name).map(drop),
         ("FORMAT", 0, Some(template)) => format::check_template(template),
-        ("TO_CHAR", 1, Some(template)) => {
-            kinds[0].as_ref().map_or(Ok(()), |kind| to_char::check_template(kind, template))
-        }
         ("SUBSTR", 1, Some(text)) if text.parse::<i32>().is_ok() => {
             functions::check_constant(function, index, value)
         }
@@ -61,9 +60,7 @@ pub fn fixed_type(
         ("ROUND" | "TRUNC", [_, Some(places)]) => {
             rounding::rounded_type(kinds[0].as_ref(), places.as_i64()?)
         }
-        ("EXTRACT", [Some(field), _]) => {
-            Some(extract::field_type(field.as_str()?, kinds[1].as_ref()))
-        }
+        ("EXTRACT", [Some(field), _]) => time::field_type(field.as_str()?, kinds[1].as_ref()),
         _ => None,
     }
 }
