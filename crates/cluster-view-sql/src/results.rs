@@ -110,7 +110,10 @@ fn brief(value: &Json) -> String {
     if let (Some(name), Some(schema)) = (part("name"), part("schema")) {
         return format!("{} {}", cell(name), brief(schema));
     }
-    match (value, part("type").filter(|_| value.get("memberSchema").is_some()).map(cell)) {
+    match (
+        value,
+        part("sqlType").or(part("type")).filter(|_| value.get("memberSchema").is_some()).map(cell),
+    ) {
         (Json::Null, _) => String::new(),
         (Json::Array(items), _) => listed(items),
         (_, None) => cell(value),

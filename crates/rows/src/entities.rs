@@ -131,7 +131,8 @@ pub fn rows(entity: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
 
 /// Formats a field's type in SQL syntax.
 fn type_name(schema: &Json) -> String {
-    let kind = schema.get("type").and_then(Json::as_str).unwrap_or_default();
+    let kind =
+        schema.get("sqlType").or(schema.get("type")).and_then(Json::as_str).unwrap_or_default();
     let inner = schema.get("memberSchema").map(type_name).unwrap_or_default();
     match kind {
         "ARRAY" => format!("ARRAY<{inner}>"),

@@ -15,8 +15,8 @@ use ottla_java::order::HashCode;
 
 use crate::interval::Interval;
 use crate::jsonb::Jsonb;
-use crate::time;
 use crate::types::SqlType;
+use crate::{datetime, time};
 
 /// The size of an element or field. Results depend on it, so it must not vary with the platform.
 pub const ELEMENT_BYTES: usize = 40;
@@ -35,12 +35,16 @@ pub enum Datum {
     Integer(i32),
     /// A 64-bit integer.
     Bigint(i64),
-    /// A floating-point number.
+    /// A 32-bit floating-point number.
+    Real(f32),
+    /// A 64-bit floating-point number.
     Double(f64),
     /// An exact decimal number.
     Decimal(Decimal),
     /// A string.
     String(Arc<str>),
+    /// A string whose trailing spaces do not count in comparisons.
+    Char(Arc<str>),
     /// A byte string.
     Bytes(Bytes),
     /// Days since the Unix epoch.
@@ -49,6 +53,12 @@ pub enum Datum {
     Time(i32),
     /// Milliseconds since the Unix epoch.
     Timestamp(i64),
+    /// Microseconds since midnight.
+    LocalTime(i64),
+    /// Microseconds since 1970-01-01 00:00 in no particular time zone. The extremes are infinite.
+    LocalTimestamp(i64),
+    /// Microseconds since the Unix epoch. The extremes are infinite.
+    Timestamptz(i64),
     /// A length of time.
     Interval(Interval),
     /// The text of a valid JSON document.
@@ -74,6 +84,11 @@ impl Datum {
             Self::Boolean(_) => "BOOLEAN",
             Self::Integer(_) => "INTEGER",
             Self::Bigint(_) => "BIGINT",
+            Self::Real(_) => "REAL",
+            Self::Char(_) => "CHAR",
+            Self::LocalTime(_) => SqlType::LocalTime.base_type_name(),
+            Self::LocalTimestamp(_) => SqlType::LocalTimestamp.base_type_name(),
+            Self::Timestamptz(_) => "TIMESTAMPTZ",
             Self::Double(_) => "DOUBLE",
             Self::Decimal(_) => "DECIMAL",
             Self::String(_) => "STRING",
@@ -129,8 +144,31 @@ impl Datum {
             Self::Integer(number) | Self::Date(number) | Self::Time(number) => {
                 Some(i64::from(*number))
             }
-            Self::Bigint(number) | Self::Timestamp(number) => Some(*number),
+            Self::Bigint(number)
+            | Self::Timestamp(number)
+            | Self::LocalTime(number)
+            | Self::LocalTimestamp(number)
+            | Self::Timestamptz(number) => Some(*number),
             _ => None,
+        }
+    }
+
+    /// Returns true for `REAL` and `DOUBLE` values.
+    pub fn is_floating(&self) -> bool {
+        matches!(self, Self::Real(_) | Self::Double(_))
+    }
+
+    /// Returns true for PostgreSQL's times and timestamps.
+    pub fn has_microseconds(&self) -> bool {
+        matches!(self, Self::LocalTime(_) | Self::LocalTimestamp(_) | Self::Timestamptz(_))
+    }
+
+    /// Creates a time or a timestamp of PostgreSQL's language.
+    pub fn from_microseconds(number: i64, kind: &SqlType) -> Self {
+        match kind {
+            SqlType::LocalTime => Self::LocalTime(number),
+            SqlType::LocalTimestamp => Self::LocalTimestamp(number),
+            _ => Self::Timestamptz(number),
         }
     }
 
@@ -138,6 +176,7 @@ impl Datum {
     pub fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Double(number) => Some(*number),
+            Self::Real(number) => Some((*number).into()),
             Self::Decimal(number) => Some(number.to_double()),
             #[expect(clippy::cast_precision_loss, reason = "as in Java")]
             other => other.as_i64().map(|number| number as f64),
@@ -149,14 +188,16 @@ impl Datum {
         match self {
             Self::Decimal(number) => Some(number.clone()),
             Self::Double(number) => Decimal::from_double(*number),
+            Self::Real(number) => Decimal::parse(&number.to_string()),
             other => other.as_i64().map(|number| Decimal::new(number, 0)),
         }
     }
 
-    /// Creates an `INTEGER` or a `DECIMAL` without a scale if that is the type, and otherwise a
+    /// Creates a `SMALLINT`, an `INTEGER` or a `DECIMAL` without a scale if that is the type, and otherwise a
     /// `BIGINT`. Fails on overflow.
     pub fn from_integer(number: i128, kind: &SqlType) -> Result<Self, String> {
         let fitted = match kind {
+            SqlType::Smallint => i16::try_from(number).map(|number| Self::Integer(number.into())),
             SqlType::Integer => i32::try_from(number).map(Self::Integer),
             _ if kind.is_decimal() => Ok(Self::Decimal(Decimal::new(number, 0))),
             _ => i64::try_from(number).map(Self::Bigint),
@@ -169,8 +210,14 @@ impl Datum {
         match self {
             Self::Null => 0,
             Self::Boolean(_) => 1,
-            Self::Integer(_) | Self::Bigint(_) | Self::Double(_) | Self::Decimal(_) => 2,
+            Self::Integer(_)
+            | Self::Bigint(_)
+            | Self::Real(_)
+            | Self::Double(_)
+            | Self::Decimal(_) => 2,
             Self::String(_) => 3,
+            Self::Char(_) => 12,
+            Self::LocalTime(_) | Self::LocalTimestamp(_) | Self::Timestamptz(_) => 13,
             Self::Bytes(_) => 4,
             Self::Date(_) | Self::Time(_) | Self::Timestamp(_) => 5,
             Self::Array(_) => 6,
@@ -190,8 +237,9 @@ impl Ord for Datum {
             (Self::Double(left), Self::Double(right)) => left.total_cmp(right),
             (Self::String(left), Self::String(right)) => compare_utf16(left, right),
             (Self::Bytes(left), Self::Bytes(right)) => left.cmp(right),
+            (Self::Char(left), Self::Char(right)) => unpadded(left).cmp(unpadded(right)),
             (Self::Interval(left), Self::Interval(right)) => {
-                left.length_ms().cmp(&right.length_ms())
+                left.length_us().cmp(&right.length_us())
             }
             (Self::Json(left), Self::Json(right)) => left.cmp(right),
             (Self::Jsonb(left), Self::Jsonb(right)) => left.compare(right),
@@ -206,7 +254,7 @@ impl Ord for Datum {
             (Self::Null, Self::Null) => Ordering::Equal,
             _ => match (self.as_i64(), other.as_i64()) {
                 (Some(left), Some(right)) => left.cmp(&right),
-                _ if matches!(self, Self::Double(_)) || matches!(other, Self::Double(_)) => {
+                _ if self.is_floating() || other.is_floating() => {
                     let left = self.as_f64();
                     let right = other.as_f64();
                     left.unwrap_or(f64::NAN).total_cmp(&right.unwrap_or(f64::NAN))
@@ -215,6 +263,11 @@ impl Ord for Datum {
             },
         }
     }
+}
+
+/// Returns the text of a `CHAR` without its trailing spaces.
+pub fn unpadded(text: &str) -> &str {
+    text.trim_end_matches(' ')
 }
 
 /// Compares strings by UTF-16 code units, as Java does.
@@ -242,7 +295,10 @@ impl Eq for Datum {}
 
 impl Hash for Datum {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.to_string().hash(state);
+        match self {
+            Self::Char(text) => unpadded(text).hash(state),
+            other => other.to_string().hash(state),
+        }
     }
 }
 
@@ -268,7 +324,11 @@ impl fmt::Display for Datum {
             Self::Bigint(number) => write!(f, "{number}"),
             Self::Double(number) => f.write_str(&double_text(*number)),
             Self::Decimal(number) => f.write_str(&number.plain()),
-            Self::String(text) | Self::Json(text) => f.write_str(text),
+            Self::Real(number) => f.write_str(&double_text(widened(*number))),
+            Self::String(text) | Self::Char(text) | Self::Json(text) => f.write_str(text),
+            Self::LocalTime(_) | Self::LocalTimestamp(_) | Self::Timestamptz(_) => {
+                f.write_str(&datetime::client_text(self).expect("the value is a time"))
+            }
             Self::Jsonb(document) => write!(f, "{document}"),
             Self::Bytes(bytes) => f.write_str(&STANDARD.encode(bytes)),
             Self::Date(days) => f.write_str(&time::format_date(*days)),
@@ -293,6 +353,11 @@ impl fmt::Display for Datum {
     }
 }
 
+/// Returns the double that has the shortest digits of a `REAL`.
+pub fn widened(number: f32) -> f64 {
+    number.to_string().parse().expect("the text of a number is a number")
+}
+
 /// Estimates the heap memory of a value.
 #[inline]
 pub fn heap_bytes(value: &Datum) -> usize {
@@ -304,7 +369,7 @@ fn measure(value: &Datum, depth: usize) -> usize {
         sum.saturating_add(ELEMENT_BYTES).saturating_add(measure(part, depth + 1))
     };
     match value {
-        Datum::String(text) | Datum::Json(text) => text.len(),
+        Datum::String(text) | Datum::Char(text) | Datum::Json(text) => text.len(),
         Datum::Jsonb(document) => document.size(),
         // Only a decimal without a fixed scale can be this large.
         Datum::Decimal(number) if number.unscaled.bits() > 1 << 13 => {

@@ -37,6 +37,13 @@ pub mod tag {
     pub const JSON: u8 = 16;
     /// Followed by the document's text.
     pub const JSONB: u8 = 17;
+    pub const REAL: u8 = 18;
+    pub const CHAR: u8 = 19;
+    pub const LOCAL_TIME: u8 = 20;
+    pub const LOCAL_TIMESTAMP: u8 = 21;
+    pub const TIMESTAMPTZ: u8 = 22;
+    /// An interval whose time is in microseconds, because it is not whole milliseconds.
+    pub const FINE_INTERVAL: u8 = 23;
 }
 
 /// Decodes a row. Returns `None` if the data is malformed.
@@ -56,11 +63,12 @@ pub fn write_row(row: &[Datum]) -> Vec<u8> {
 pub fn value_len(value: &Datum) -> usize {
     1 + match value {
         Datum::Null | Datum::Boolean(_) => 0,
-        Datum::Integer(_) | Datum::Date(_) | Datum::Time(_) => 4,
+        Datum::Integer(_) | Datum::Real(_) | Datum::Date(_) | Datum::Time(_) => 4,
+        Datum::LocalTime(_) | Datum::LocalTimestamp(_) | Datum::Timestamptz(_) => 8,
         Datum::Bigint(_) | Datum::Double(_) | Datum::Timestamp(_) => 8,
         Datum::Interval(_) => 24,
         Datum::Decimal(number) => 4 + 4 + number.unscaled.bits() as usize / 8 + 1,
-        Datum::String(text) | Datum::Json(text) => 4 + text.len(),
+        Datum::String(text) | Datum::Char(text) | Datum::Json(text) => 4 + text.len(),
         Datum::Jsonb(document) => 4 + document.size(),
         Datum::Bytes(content) => 4 + content.len(),
         Datum::Array(elements) => 4 + elements.iter().map(value_len).sum::<usize>(),
@@ -204,10 +212,31 @@ pub fn write(value: &Datum, bytes: &mut impl BufMut) {
             bytes.put_i64(*number);
         }
         Datum::Interval(interval) => {
-            bytes.put_u8(tag::INTERVAL);
+            let is_fine = interval.us % 1000 != 0;
+            bytes.put_u8(if is_fine { tag::FINE_INTERVAL } else { tag::INTERVAL });
             bytes.put_i64(interval.months);
             bytes.put_i64(interval.days);
-            bytes.put_i64(interval.ms);
+            bytes.put_i64(if is_fine { interval.us } else { interval.us / 1000 });
+        }
+        Datum::Real(number) => {
+            bytes.put_u8(tag::REAL);
+            bytes.put_f32(*number);
+        }
+        Datum::Char(text) => {
+            bytes.put_u8(tag::CHAR);
+            write_bytes(text.as_bytes(), bytes);
+        }
+        Datum::LocalTime(number) => {
+            bytes.put_u8(tag::LOCAL_TIME);
+            bytes.put_i64(*number);
+        }
+        Datum::LocalTimestamp(number) => {
+            bytes.put_u8(tag::LOCAL_TIMESTAMP);
+            bytes.put_i64(*number);
+        }
+        Datum::Timestamptz(number) => {
+            bytes.put_u8(tag::TIMESTAMPTZ);
+            bytes.put_i64(*number);
         }
         Datum::Array(elements) => {
             bytes.put_u8(tag::ARRAY);
@@ -289,10 +318,19 @@ pub fn read(bytes: &mut &[u8], depth: u32) -> Option<Datum> {
         tag::DATE => Datum::Date(bytes.try_get_i32().ok()?),
         tag::TIME => Datum::Time(bytes.try_get_i32().ok()?),
         tag::TIMESTAMP => Datum::Timestamp(bytes.try_get_i64().ok()?),
-        tag::INTERVAL => Datum::Interval(Interval {
+        tag::REAL => Datum::Real(bytes.try_get_f32().ok()?),
+        tag::CHAR => Datum::Char(read_text(bytes)?),
+        tag::LOCAL_TIME => Datum::LocalTime(bytes.try_get_i64().ok()?),
+        tag::LOCAL_TIMESTAMP => Datum::LocalTimestamp(bytes.try_get_i64().ok()?),
+        tag::TIMESTAMPTZ => Datum::Timestamptz(bytes.try_get_i64().ok()?),
+        unit @ (tag::INTERVAL | tag::FINE_INTERVAL) => Datum::Interval(Interval {
             months: bytes.try_get_i64().ok()?,
             days: bytes.try_get_i64().ok()?,
-            ms: bytes.try_get_i64().ok()?,
+            us: bytes.try_get_i64().ok()?.saturating_mul(if unit == tag::INTERVAL {
+                1000
+            } else {
+                1
+            }),
         }),
         tag::ARRAY => Datum::Array(read_all(bytes, depth)?.into()),
         tag::MAP => {

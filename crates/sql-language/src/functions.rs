@@ -27,7 +27,6 @@ pub mod signature;
 mod strings;
 mod template;
 mod text;
-pub mod time_series;
 mod times;
 mod urls;
 mod whole_group;
@@ -39,9 +38,10 @@ use std::sync::atomic::AtomicI64;
 use jiff::tz::TimeZone;
 use ottla_java::similar::nearest;
 
+use crate::datetime::Zone;
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
-use crate::parser::syntax::{ANY_OF, CONCATENATION, SLICE, TYPE_LIMIT, is_operator};
+use crate::parser::syntax::{ANY_OF, CONCATENATION, ELEMENTS, SLICE, TYPE_LIMIT, is_operator};
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
@@ -61,6 +61,9 @@ pub type CallResult = std::result::Result<Datum, String>;
 
 /// Implementation of a function.
 pub type FunctionBody = Arc<dyn Fn(&[Datum]) -> CallResult + Send + Sync>;
+
+/// Implementation of a function whose result depends on the session's time zone.
+pub type ZonedBody = Arc<dyn Fn(&[Datum], &Zone) -> CallResult + Send + Sync>;
 
 /// Computes a function's return type from its argument types.
 pub type ResultRule = Arc<dyn Fn(&[Option<SqlType>]) -> Option<SqlType> + Send + Sync>;
@@ -90,6 +93,7 @@ pub struct Overload {
     /// Whether the result is null if any argument is null.
     is_strict: bool,
     body: FunctionBody,
+    zoned: Option<ZonedBody>,
 }
 
 #[derive(Clone)]
@@ -108,6 +112,8 @@ pub struct ResolvedFunction {
     /// Whether the result is null if any argument is null.
     pub is_strict: bool,
     pub body: FunctionBody,
+    /// Replaces `body`, which is for UTC, in another time zone.
+    pub zoned: Option<ZonedBody>,
 }
 
 /// The registry of scalar, table and aggregate functions.
@@ -144,12 +150,11 @@ impl Default for FunctionRegistry {
 pub const SINGLE_VALUE: &str = "single value";
 
 /// Each alias and the function that it names.
-const ALIASES: [(&str, &str); 5] = [
+const ALIASES: [(&str, &str); 4] = [
     ("CARDINALITY", "ARRAY_LENGTH"),
     ("CEILING", "CEIL"),
     ("CHARACTER_LENGTH", "CHAR_LENGTH"),
     ("POW", "POWER"),
-    (CONCATENATION, "CONCAT"),
 ];
 
 /// Functions that take a lambda. The expression compiler implements them.
@@ -169,7 +174,7 @@ impl FunctionRegistry {
         documents::register(&mut functions);
         urls::register(&mut functions);
         aggregates::register(&mut functions);
-        ranked::register(&mut functions);
+        ranked::register(&mut functions, Rules::Ksqldb);
         calendar::register(&mut functions, function_context);
         strings::register(&mut functions);
         whole_group::register(&mut functions);
@@ -179,7 +184,7 @@ impl FunctionRegistry {
         }
         functions.table.insert("UNNEST".to_owned(), functions.table["EXPLODE"].clone());
         functions.variants = vec![
-            (Rules::Postgresql, Arc::new(functions.postgresql_variants())),
+            (Rules::Postgresql, Arc::new(functions.postgresql_variants(function_context))),
             (Rules::Legacy, Arc::new(Self::legacy_variants())),
             (Rules::Standard, Arc::new(Self::standard_variants(Rules::Standard))),
         ];
@@ -199,8 +204,8 @@ impl FunctionRegistry {
         if rules == Rules::Postgresql {
             postgresql::register_statistics(&mut functions);
         }
-        whole_group::register_interval_sums(&mut functions);
-        numbers::register_extremes(&mut functions, Rules::Standard);
+        whole_group::register_interval_sums(&mut functions, rules);
+        numbers::register_extremes(&mut functions, rules);
         functions.add_lenient(SINGLE_VALUE, "BIGINT, T", "T", |a| match integer_arg(a, 0) {
             ..=1 => Ok(a[1].clone()),
             rows => Err(format!("A subquery that is used as a value returned {rows} rows")),
@@ -208,10 +213,11 @@ impl FunctionRegistry {
         functions
     }
 
-    fn postgresql_variants(&self) -> Self {
+    fn postgresql_variants(&self, function_context: &FunctionContext) -> Self {
         let mut functions = Self::standard_variants(Rules::Postgresql);
-        postgresql::register(&mut functions, self);
-        time_series::register(&mut functions);
+        postgresql::register(&mut functions, self, function_context);
+        whole_group::register_postgresql(&mut functions);
+        ranked::register(&mut functions, Rules::Postgresql);
         functions
     }
 
@@ -240,6 +246,21 @@ impl FunctionRegistry {
     ) {
         let result = ResultType::Declared(ParamType::new(result));
         self.add_scalar(name, params, result, true, Arc::new(body));
+    }
+
+    /// Like [`add_strict`](Self::add_strict), for a function that gets the session's time zone.
+    pub fn add_zoned(
+        &mut self,
+        name: &str,
+        params: &str,
+        result: &str,
+        body: impl Fn(&[Datum], &Zone) -> CallResult + Send + Sync + 'static,
+    ) {
+        let zoned: ZonedBody = Arc::new(body);
+        let in_utc = Arc::clone(&zoned);
+        self.add_strict(name, params, result, move |arguments| in_utc(arguments, &Zone::UTC));
+        let added = self.scalar.get_mut(name).and_then(|overloads| overloads.last_mut());
+        added.expect("the overload was added").zoned = Some(zoned);
     }
 
     /// Adds a function that handles null arguments itself.
@@ -275,7 +296,7 @@ impl FunctionRegistry {
         body: FunctionBody,
     ) {
         let signature = Signature::new(params);
-        let overload = Overload { signature, result, is_strict, body };
+        let overload = Overload { signature, result, is_strict, body, zoned: None };
         self.scalar.entry(name.to_owned()).or_default().push(overload);
     }
 
@@ -289,7 +310,8 @@ impl FunctionRegistry {
     ) {
         let signature = Signature::new(params);
         let result = ResultType::Declared(ParamType::new(row));
-        let overload = Overload { signature, result, is_strict: true, body: Arc::new(body) };
+        let overload =
+            Overload { signature, result, is_strict: true, body: Arc::new(body), zoned: None };
         self.table.entry(name.to_owned()).or_default().push(overload);
     }
 
@@ -340,7 +362,7 @@ impl FunctionRegistry {
         self.is_in_both_languages(name)
             || self.postgresql_only(name).is_some()
             || is_operator(name)
-            || [ANY_OF, SLICE, TYPE_LIMIT].contains(&name)
+            || [ANY_OF, CONCATENATION, ELEMENTS, SLICE, TYPE_LIMIT].contains(&name)
     }
 
     /// Returns true if ksqlDB's language has a function with this name too.
@@ -353,7 +375,17 @@ impl FunctionRegistry {
         let has_variant =
             |rules| self.variants.iter().any(|(own, layer)| *own == rules && layer.layer_has(name));
         // These only have further overloads.
-        let is_extended = matches!(name, "ARRAY_LENGTH" | "ARRAY_SERIES");
+        let is_extended = matches!(
+            name,
+            "ABS"
+                | "ARRAY_LENGTH"
+                | "ARRAY_SERIES"
+                | "CARDINALITY"
+                | "MOD"
+                | "PERCENTILE_CONT"
+                | "TOPK"
+                | "TOPKDISTINCT"
+        );
         has_variant(Rules::Postgresql) && !has_variant(Rules::Standard) && !is_extended
             || matches!(name, "AVG" | "STDDEV_SAMP")
     }

@@ -1,5 +1,8 @@
 //! The SQL parser.
 //!
+//! Each statement is parsed in one of the two languages, which differ in the case of names, in
+//! their types and in some notations. `language` has the statements that can be in either.
+//!
 //! Error messages start with the line and column of the unexpected token, relative to the entire
 //! input.
 
@@ -11,18 +14,22 @@ mod expression;
 mod from;
 mod grouping;
 mod inspect;
+mod label;
+mod language;
 mod lexer;
 mod over;
 mod parameter;
 mod predicate;
 mod print;
 pub mod query;
+mod relation;
 pub mod request;
 mod row;
 mod script;
 mod statement;
 mod strings;
 pub mod syntax;
+mod table;
 mod time;
 mod types;
 mod unsupported;
@@ -37,10 +44,11 @@ use cursor::Parser;
 pub use grouping::Grouping;
 pub use lexer::{Token, TokenKind, tokenize};
 pub use parameter::{Parameter, Placeholder};
-pub use print::quoted;
+pub use print::{quoted, without_needless_quotes};
+pub use relation::{Context, Relations};
 pub use script::{
-    check_size, is_query, parse_script, parse_script_verbatim, parse_with_names,
-    parse_with_parameters, statement_heads, statement_ranges,
+    check_size, is_query, parse_expression, parse_script, parse_script_in, parse_script_verbatim,
+    parse_verbatim_in, statement_heads, statement_ranges,
 };
 pub use statement::{STATEMENTS, property};
 pub use strings::read_string;
@@ -67,7 +75,12 @@ pub const RESERVED: &[&str] = &[
 
 /// Parses semicolon-terminated statements. Each `CREATE TYPE` adds to `types`.
 pub fn parse(text: &str, types: &mut CustomTypes) -> Result<Vec<Parsed>> {
-    let mut parser = Parser::new(text, types)?;
+    parse_in(text, types, Context::default())
+}
+
+/// Like [`parse`], for statements whose names can differ in case from those of the catalog.
+pub fn parse_in(text: &str, types: &mut CustomTypes, context: Context<'_>) -> Result<Vec<Parsed>> {
+    let mut parser = Parser::new(text, types, context)?;
     let mut statements = Vec::new();
     while parser.peek().kind != TokenKind::End {
         statements.push(parser.statement()?);

@@ -82,11 +82,15 @@ impl Rules {
 
     /// Returns the order of strings.
     pub fn collation(self) -> Collation {
-        if self.is_standard() { Collation::CodePoint } else { Collation::Utf16 }
+        match self {
+            Self::Legacy | Self::Ksqldb => Collation::Utf16,
+            Self::Standard => Collation::CodePoint,
+            Self::Postgresql => Collation::Postgresql,
+        }
     }
 }
 
-/// The order of strings. The two differ only between characters above U+FFFF and those from U+E000
+/// The order of values. Those of strings differ only between characters above U+FFFF and those from U+E000
 /// to U+FFFF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Collation {
@@ -94,6 +98,9 @@ pub enum Collation {
     Utf16,
     /// By code point, as in PostgreSQL's collation `C`.
     CodePoint,
+    /// Also by code point. In sort keys, intervals have microseconds, and NULL is the highest
+    /// element of an array.
+    Postgresql,
 }
 
 impl Collation {
@@ -102,7 +109,7 @@ impl Collation {
     pub fn compare_strings(self, left: &str, right: &str) -> Ordering {
         match self {
             Self::Utf16 => compare_utf16(left, right),
-            Self::CodePoint => left.cmp(right),
+            Self::CodePoint | Self::Postgresql => left.cmp(right),
         }
     }
 

@@ -3,26 +3,49 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use ottla_java::calendar::{DAY_MS, DateTime};
 use ottla_java::decimal::Decimal;
 
+use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 
 /// Maximum number of elements in an array that is read.
 pub const ELEMENTS_MAX: usize = 100_000;
 
-/// Returns the text of a value that is not NULL. A map or a struct has ksqlDB's form.
+/// Returns the text of a value that is not NULL, in UTC. A map or a struct has ksqlDB's form.
 pub fn text(value: &Datum) -> Cow<'_, str> {
+    text_in(value, &Zone::UTC)
+}
+
+/// Like [`text`], in a time zone.
+pub fn text_in<'v>(value: &'v Datum, zone: &Zone) -> Cow<'v, str> {
     match value {
-        Datum::String(text) => Cow::Borrowed(text),
+        Datum::String(text) | Datum::Char(text) => Cow::Borrowed(text),
         Datum::Boolean(value) => if *value { "t" } else { "f" }.into(),
-        Datum::Double(number) => double(*number).into(),
+        Datum::Real(number) => floating(f64::from(*number), &shortest_real(*number), 6).into(),
+        Datum::Double(number) => floating(*number, &shortest_digits(*number), 15).into(),
         Datum::Bytes(bytes) => hexadecimal(bytes).into(),
-        Datum::Date(days) => date_time(i64::from(*days) * DAY_MS, false).into(),
-        Datum::Time(ms) => time(i64::from(*ms)).into(),
-        Datum::Timestamp(ms) => date_time(*ms, true).into(),
-        Datum::Array(elements) => array(elements, text).into(),
-        _ => value.to_string().into(),
+        Datum::Time(ms) => text(&Datum::LocalTime(i64::from(*ms) * 1000)).into_owned().into(),
+        Datum::Timestamp(ms) => {
+            text_in(&Datum::Timestamptz(ms.saturating_mul(1000)), zone).into_owned().into()
+        }
+        Datum::Array(elements) => array(elements, |element| text_in(element, zone)).into(),
+        _ => datetime::text(value, zone).unwrap_or_else(|| value.to_string()).into(),
+    }
+}
+
+/// Replaces each instant in a value with the string that `text` gives.
+pub fn with_instants_as_text(value: &Datum, text: &dyn Fn(&Datum) -> Option<String>) -> Datum {
+    let part = |value: &Datum| with_instants_as_text(value, text);
+    match value {
+        Datum::Timestamptz(_) => text(value).map_or(Datum::Null, Datum::string),
+        Datum::Array(elements) => Datum::array(elements.iter().map(part)),
+        Datum::Map(entries) => {
+            Datum::map(entries.iter().map(|(key, value)| (part(key), part(value))))
+        }
+        Datum::Struct(fields) => {
+            Datum::Struct(fields.iter().map(|(name, value)| (name.clone(), part(value))).collect())
+        }
+        other => other.clone(),
     }
 }
 
@@ -64,6 +87,13 @@ pub fn parse_double(text: &str) -> Option<f64> {
     let digits = text.split(['e', 'E']).next().unwrap_or_default();
     let is_nonzero = digits.contains(|next| matches!(next, '1'..='9'));
     (!is_nonzero || number.is_finite() && number != 0.0).then_some(number)
+}
+
+/// Like [`parse_double`], for a `REAL`.
+pub fn parse_real(text: &str) -> Option<f32> {
+    let exact = parse_double(text)?;
+    let number: f32 = text.parse().ok()?;
+    (number.is_finite() == exact.is_finite() && (number == 0.0) == (exact == 0.0)).then_some(number)
 }
 
 /// Reads `\x0aff`, or text in which `\\` and `\012` are bytes.
@@ -143,19 +173,34 @@ pub fn array_elements(text: &str) -> Option<Vec<Option<String>>> {
     None
 }
 
-/// Returns the shortest digits that identify the number.
-fn double(number: f64) -> String {
+/// Returns the text of a number with this scientific notation, which it keeps if its exponent is
+/// below -4 or at least `digits`.
+fn floating(number: f64, scientific: &str, digits: i32) -> String {
     if number.is_infinite() {
         return if number < 0.0 { "-Infinity" } else { "Infinity" }.to_owned();
     }
-    let scientific = shortest_digits(number);
     let parts = scientific.split_once('e');
-    match parts.and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
-        Some((digits, exponent)) if !(-4..15).contains(&exponent) => {
-            format!("{digits}e{exponent:+03}")
+    match parts.and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse::<i32>().ok()?))) {
+        Some((mantissa, exponent)) if !(-4..digits).contains(&exponent) => {
+            format!("{mantissa}e{exponent:+03}")
         }
-        _ => number.to_string(),
+        _ => scientific.parse().unwrap_or(number).to_string(),
     }
+}
+
+/// Like [`shortest_digits`]. A double holds the halfway points exactly.
+fn shortest_real(number: f32) -> String {
+    let halfway = |next: f32| f64::from(next).midpoint(number.into());
+    let is_inside = |text: &String| {
+        text.parse() == Ok(number)
+            && [number.next_up(), number.next_down()]
+                .iter()
+                .all(|next| text.parse() != Ok(halfway(*next)))
+    };
+    let shortest = format!("{number:e}");
+    let longer = (0..9).map(|digits| format!("{number:.digits$e}"));
+    let found = [shortest.clone()].into_iter().chain(longer).find(is_inside);
+    found.filter(|_| number.is_normal()).unwrap_or(shortest)
 }
 
 /// Returns the scientific notation. Unlike Rust's, it is never halfway to the next double.
@@ -184,26 +229,4 @@ fn hexadecimal(bytes: &[u8]) -> String {
         write!(text, "{byte:02x}").expect("writing to a string succeeds");
     }
     text
-}
-
-fn time(ms: i64) -> String {
-    let seconds = ms / 1000;
-    let text = format!(
-        "{:02}:{:02}:{:02}.{:03}",
-        seconds / 3600,
-        seconds / 60 % 60,
-        seconds % 60,
-        ms % 1000
-    );
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
-fn date_time(ms: i64, has_time: bool) -> String {
-    let DateTime { year, month, day, ms_of_day } = DateTime::from_ms(ms);
-    let time = if has_time { format!(" {}", time(ms_of_day)) } else { String::new() };
-    if year > 0 {
-        format!("{year:04}-{month:02}-{day:02}{time}")
-    } else {
-        format!("{:04}-{month:02}-{day:02}{time} BC", 1 - year)
-    }
 }

@@ -15,17 +15,6 @@ pub const FIELDS: [&str; 12] = [
     "YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "DOY", "DOW", "ISODOW", "HOUR", "MINUTE", "SECOND",
     "EPOCH",
 ];
-/// The further fields of PostgreSQL's language.
-const POSTGRESQL_FIELDS: [&str; 6] =
-    ["MILLENNIUM", "CENTURY", "DECADE", "ISOYEAR", "MILLISECONDS", "MICROSECONDS"];
-
-/// Returns the field of PostgreSQL's language that has this singular or plural name, in any case.
-pub fn field(name: &str) -> Result<&'static str, String> {
-    let singular = |name: &str| name.to_uppercase().trim_end_matches('S').to_owned();
-    let fields = [&FIELDS[..], &POSTGRESQL_FIELDS].concat();
-    let found = fields.iter().find(|field| singular(field) == singular(name)).copied();
-    found.ok_or_else(|| format!("Unknown field {name}. The fields are {}.", fields.join(", ")))
-}
 
 /// Formats a date, such as `2020-01-31`.
 pub fn format_date(day: i32) -> String {

@@ -1,8 +1,11 @@
 //! SQL types and columns.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+
+use crate::names::shown;
 
 /// Type of a column or an expression. Stored plans contain its serialized form.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -10,10 +13,14 @@ use serde::{Deserialize, Serialize};
 pub enum SqlType {
     /// True or false.
     Boolean,
+    /// A 16-bit integer. Each value is an `INTEGER` in that range.
+    Smallint,
     /// A 32-bit integer.
     Integer,
     /// A 64-bit integer.
     Bigint,
+    /// A 32-bit floating-point number.
+    Real,
     /// A 64-bit floating-point number.
     Double,
     /// An exact number, with its precision and scale.
@@ -22,6 +29,8 @@ pub enum SqlType {
     Numeric,
     /// A string.
     String,
+    /// A string that is padded with spaces to this length, or that has any length if it is 0.
+    Char(u32),
     /// A UUID. Each value is a string in the lowercase form with hyphens, which sorts as its bytes.
     Uuid,
     /// The text of a JSON document.
@@ -32,10 +41,16 @@ pub enum SqlType {
     Bytes,
     /// A calendar date.
     Date,
-    /// A time of day.
+    /// ksqlDB's time of day, in milliseconds.
     Time,
-    /// Milliseconds since the Unix epoch.
+    /// ksqlDB's instant, in milliseconds.
     Timestamp,
+    /// PostgreSQL's time of day, in microseconds.
+    LocalTime,
+    /// PostgreSQL's date and time in no particular time zone, in microseconds.
+    LocalTimestamp,
+    /// PostgreSQL's instant, in microseconds.
+    Timestamptz,
     /// A length of time.
     Interval,
     /// An array, with its element type.
@@ -51,6 +66,12 @@ impl SqlType {
     pub fn base_type_name(&self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",
+            Self::Smallint => "SMALLINT",
+            Self::Real => "REAL",
+            Self::Char(_) => "CHAR",
+            Self::LocalTime => "TIME WITHOUT TIME ZONE",
+            Self::LocalTimestamp => "TIMESTAMP WITHOUT TIME ZONE",
+            Self::Timestamptz => "TIMESTAMPTZ",
             Self::Integer => "INTEGER",
             Self::Bigint => "BIGINT",
             Self::Double => "DOUBLE",
@@ -82,7 +103,22 @@ impl SqlType {
 
     /// Returns true for numeric types.
     pub fn is_numeric(&self) -> bool {
-        self.is_decimal() || matches!(self, Self::Integer | Self::Bigint | Self::Double)
+        self.is_integer() || self.is_decimal() || self.is_floating()
+    }
+
+    /// Returns true for the integers of any size.
+    pub fn is_integer(&self) -> bool {
+        matches!(self, Self::Smallint | Self::Integer | Self::Bigint)
+    }
+
+    /// Returns true for `REAL` and `DOUBLE`.
+    pub fn is_floating(&self) -> bool {
+        matches!(self, Self::Real | Self::Double)
+    }
+
+    /// Returns true for strings with and without padding.
+    pub fn is_string(&self) -> bool {
+        matches!(self, Self::String | Self::Char(_))
     }
 
     /// Returns true for decimals with and without a fixed scale.
@@ -102,12 +138,29 @@ impl SqlType {
 
     /// Returns true if equal values can be written differently, as 1.5 and 1.50 are.
     pub fn has_spellings(&self) -> bool {
-        self.any(&|kind| kind.is_json() || matches!(kind, Self::Numeric | Self::Interval))
+        self.any(&|kind| {
+            kind.is_json() || matches!(kind, Self::Numeric | Self::Interval | Self::Char(0))
+        })
     }
 
     /// Returns true for dates, times and timestamps.
     pub fn is_temporal(&self) -> bool {
-        matches!(self, Self::Date | Self::Time | Self::Timestamp)
+        self.has_microseconds() || matches!(self, Self::Date | Self::Time | Self::Timestamp)
+    }
+
+    /// Returns true for PostgreSQL's times and timestamps.
+    pub fn has_microseconds(&self) -> bool {
+        matches!(self, Self::LocalTime | Self::LocalTimestamp | Self::Timestamptz)
+    }
+
+    /// Returns true for the types that have a date.
+    pub fn has_date(&self) -> bool {
+        matches!(self, Self::Date | Self::Timestamp | Self::LocalTimestamp | Self::Timestamptz)
+    }
+
+    /// Returns true if the text of a value depends on the time zone.
+    pub fn has_zone(&self) -> bool {
+        self.any(&|kind| *kind == Self::Timestamptz)
     }
 
     /// Returns true for arrays, maps and structs.
@@ -134,27 +187,65 @@ impl SqlType {
     /// Returns the type in which ksqlDB's REST API sends the values.
     #[must_use]
     pub fn for_ksqldb_clients(&self) -> Self {
-        self.replace(&Self::is_text_in_ksqldb, &Self::String)
+        self.map_scalars(&str::to_owned, &|kind| match kind {
+            _ if kind.is_text_in_ksqldb() || kind.is_string() => Self::String,
+            Self::Smallint => Self::Integer,
+            Self::Real => Self::Double,
+            Self::LocalTime => Self::Time,
+            Self::LocalTimestamp | Self::Timestamptz => Self::Timestamp,
+            other => other.clone(),
+        })
     }
 
-    /// Returns the type with `replacement` for each part that satisfies `condition`.
+    /// Returns the type that PostgreSQL's language has for ksqlDB's times.
     #[must_use]
-    pub fn replace(&self, condition: &dyn Fn(&Self) -> bool, replacement: &Self) -> Self {
-        let part = |kind: &Self| kind.replace(condition, replacement);
+    pub fn with_microseconds(&self) -> Self {
+        self.map_scalars(&str::to_owned, &|kind| match kind {
+            Self::Time => Self::LocalTime,
+            Self::Timestamp => Self::Timestamptz,
+            other => other.clone(),
+        })
+    }
+
+    /// Returns the type with its fields named as PostgreSQL's language shows them.
+    #[must_use]
+    pub fn with_shown_fields(&self) -> Self {
+        let has_similar_fields = |kind: &Self| match kind {
+            Self::Struct(fields) => {
+                let names: BTreeSet<_> = fields.iter().map(|(name, _)| shown(name)).collect();
+                names.len() < fields.len()
+            }
+            _ => false,
+        };
+        if self.any(&has_similar_fields) {
+            self.clone()
+        } else {
+            self.map_scalars(&shown, &Self::clone)
+        }
+    }
+
+    /// Returns the type with other names for its fields, and other types for its scalars.
+    #[must_use]
+    pub fn map_scalars(
+        &self,
+        name: &dyn Fn(&str) -> String,
+        scalar: &dyn Fn(&Self) -> Self,
+    ) -> Self {
+        let part = |kind: &Self| kind.map_scalars(name, scalar);
         match self {
-            _ if condition(self) => replacement.clone(),
             Self::Array(element) => Self::array(part(element)),
             Self::Map(key, value) => Self::map(part(key), part(value)),
             Self::Struct(fields) => {
-                Self::Struct(fields.iter().map(|(name, kind)| (name.clone(), part(kind))).collect())
+                Self::Struct(fields.iter().map(|(field, kind)| (name(field), part(kind))).collect())
             }
-            other => other.clone(),
+            other => scalar(other),
         }
     }
 
     /// Returns the precision and scale of an exact numeric type.
     pub fn precision_and_scale(&self) -> Option<(u32, u32)> {
         match self {
+            Self::Smallint => Some((5, 0)),
             Self::Integer => Some((10, 0)),
             Self::Bigint => Some((19, 0)),
             Self::Decimal(precision, scale) => Some((*precision, *scale)),
@@ -174,6 +265,7 @@ impl fmt::Display for SqlType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decimal(precision, scale) => write!(f, "DECIMAL({precision}, {scale})"),
+            Self::Char(length @ 1..) => write!(f, "CHAR({length})"),
             Self::Array(element) => write!(f, "ARRAY<{element}>"),
             Self::Map(key, value) => write!(f, "MAP<{key}, {value}>"),
             Self::Struct(fields) => {

@@ -1,9 +1,10 @@
 //! The settings of PostgreSQL that clients read or set. A value that would have no effect is
-//! rejected, or causes a warning.
+//! rejected.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_sql::datetime::{Zone, setting_text};
 use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 
 use crate::error::{Error, Result, SqlState};
@@ -23,6 +24,7 @@ enum Accepts {
     ListWithDefault,
     Boolean,
     Duration,
+    TimeZone,
 }
 
 struct Setting {
@@ -45,7 +47,6 @@ const FIXED: Accepts = Accepts::Default(&[]);
 const ISOLATION: Accepts = Accepts::Default(&["read uncommitted"]);
 const LEVELS: &[&str] =
     &["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error"];
-const UTC_NAMES: &[&str] = &["etc/utc", "gmt", "etc/gmt", "z", "+00:00", "0", "local"];
 const TIME_ZONE: &str = "TimeZone";
 
 static SETTINGS: [Setting; 23] = [
@@ -70,7 +71,7 @@ static SETTINGS: [Setting; 23] = [
     hidden("server_version_num", "150000", FIXED),
     reported("standard_conforming_strings", "on", FIXED),
     hidden("statement_timeout", "0", Accepts::Duration),
-    reported(TIME_ZONE, "UTC", Accepts::Default(UTC_NAMES)),
+    reported(TIME_ZONE, "UTC", Accepts::TimeZone),
     hidden("transaction_isolation", "read committed", ISOLATION),
     hidden("transaction_read_only", "off", Accepts::Boolean),
 ];
@@ -123,8 +124,8 @@ impl Settings {
         }
     }
 
-    /// Sets a value, or restores the initial one. Returns a warning if the value has no effect.
-    pub fn set(&mut self, name: &str, value: Option<&str>, scope: Scope) -> Result<Option<String>> {
+    /// Sets a value, or restores the initial one.
+    pub fn set(&mut self, name: &str, value: Option<&str>, scope: Scope) -> Result<()> {
         let setting = find(name).ok_or_else(|| {
             let message = format!(
                 "unrecognized configuration parameter \"{name}\". To set a property of the SQL \
@@ -134,13 +135,11 @@ impl Settings {
         })?;
         let initial = self.initial.get(setting.name).map_or(setting.default, String::as_str);
         let value = value.unwrap_or(initial);
+        if setting.name == TIME_ZONE {
+            setting_text(value)
+                .map_err(|message| Error::new(SqlState::InvalidParameterValue, message))?;
+        }
         let Some(accepted) = setting.accept(value) else {
-            // Some drivers always send their time zone.
-            if setting.name == TIME_ZONE {
-                return Ok(Some(
-                    "The time zone stays UTC, in which timestamps are shown.".to_owned(),
-                ));
-            }
             let message = format!("This value of {} is not supported.", setting.name);
             let hint = format!("The default is \"{}\".", setting.default);
             return Err(Error::new(SqlState::InvalidParameterValue, format!("{message} {hint}")));
@@ -151,7 +150,7 @@ impl Settings {
             self.local.remove(setting.name);
             self.session.insert(setting.name, accepted);
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Makes the current values the initial ones.
@@ -189,6 +188,16 @@ impl Settings {
         OnError::parse(self.get(ON_ERROR_SETTING)?).ok()
     }
 
+    /// Returns the name of the time zone, unless it is the default.
+    pub fn zone_name(&self) -> Option<&str> {
+        self.get(TIME_ZONE).filter(|name| !["UTC", "Etc/UTC", "GMT"].contains(name))
+    }
+
+    pub fn zone(&self) -> Zone {
+        self.zone_name()
+            .map_or(Zone::UTC, |name| Zone::from_setting(name).expect("the setting was checked"))
+    }
+
     pub fn is_read_only(&self) -> bool {
         self.get("transaction_read_only") == Some("on")
     }
@@ -223,6 +232,7 @@ impl Setting {
                 "off" | "false" | "no" | "0" => "off",
                 _ => return None,
             },
+            Accepts::TimeZone => &setting_text(value).ok()?,
             Accepts::Duration => duration(value).map(|_| value)?,
         };
         (accepted.len() <= VALUE_BYTES_MAX).then(|| accepted.to_owned())

@@ -80,9 +80,7 @@ pub(crate) async fn log_in(
     let mut settings = Settings::new(user, database);
     let options = parameters.remove("options").unwrap_or_default();
     for (name, value) in option_settings(&options)?.into_iter().chain(parameters) {
-        if let Some(warning) = settings.set(&name, Some(&value), Scope::Session)? {
-            client.send_notice("WARNING", SqlState::Warning, &warning)?;
-        }
+        settings.set(&name, Some(&value), Scope::Session)?;
     }
     settings.finish_startup();
     Ok((login, settings))

@@ -13,6 +13,7 @@ pub(crate) enum Scalar {
     Float8,
     Numeric,
     Text,
+    Char,
     Json,
     Jsonb,
     Uuid,
@@ -67,7 +68,7 @@ pub(crate) static BASE_TYPES: [BaseType; 22] = [
     base([25, 1009], "text", "text", -1, Scalar::Text),
     base([18, 1002], "char", "\"char\"", 1, Scalar::Text),
     base([19, 1003], "name", "name", 64, Scalar::Text),
-    base([1042, 1014], "bpchar", "character", -1, Scalar::Text),
+    base([1042, 1014], "bpchar", "character", -1, Scalar::Char),
     base([1043, 1015], "varchar", "character varying", -1, Scalar::Text),
     base([114, 199], "json", "json", -1, Scalar::Json),
     base([3802, 3807], "jsonb", "jsonb", -1, Scalar::Jsonb),
@@ -104,6 +105,9 @@ impl WireType {
                 return Self { is_array: true, ..Self::from_sql(element) };
             }
             SqlType::Boolean => Scalar::Boolean,
+            SqlType::Smallint => Scalar::Int2,
+            SqlType::Real => Scalar::Float4,
+            SqlType::Char(_) => Scalar::Char,
             SqlType::Integer => Scalar::Int4,
             SqlType::Bigint => Scalar::Int8,
             SqlType::Double => Scalar::Float8,
@@ -113,19 +117,15 @@ impl WireType {
             SqlType::String => Scalar::Text,
             SqlType::Bytes => Scalar::Bytea,
             SqlType::Date => Scalar::Date,
-            SqlType::Time => Scalar::Time,
-            SqlType::Timestamp => Scalar::Timestamp,
+            SqlType::Time | SqlType::LocalTime => Scalar::Time,
+            SqlType::LocalTimestamp => Scalar::Timestamp,
+            SqlType::Timestamp | SqlType::Timestamptz => Scalar::TimestampWithZone,
             SqlType::Interval => Scalar::Interval,
             SqlType::Json | SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
                 Scalar::Json
             }
         };
         Self { base: scalar.base_type(), is_array: false }
-    }
-
-    /// Returns the type of a timestamp with a time zone, or of an array of them.
-    pub fn with_zone(self) -> Self {
-        Self { base: Scalar::TimestampWithZone.base_type(), ..self }
     }
 
     /// Returns the type of an array's elements.
@@ -139,7 +139,9 @@ impl WireType {
             Scalar::Boolean => SqlType::Boolean,
             Scalar::Int2 | Scalar::Int4 => SqlType::Integer,
             Scalar::Int8 => SqlType::Bigint,
-            Scalar::Float4 | Scalar::Float8 => SqlType::Double,
+            Scalar::Float4 => SqlType::Real,
+            Scalar::Float8 => SqlType::Double,
+            Scalar::Char => SqlType::Char(0),
             Scalar::Numeric => SqlType::Numeric,
             Scalar::Uuid if self.is_array => SqlType::Uuid,
             Scalar::Text | Scalar::Uuid => SqlType::String,
@@ -147,8 +149,9 @@ impl WireType {
             Scalar::Jsonb => SqlType::Jsonb,
             Scalar::Bytea => SqlType::Bytes,
             Scalar::Date => SqlType::Date,
-            Scalar::Time => SqlType::Time,
-            Scalar::Timestamp | Scalar::TimestampWithZone => SqlType::Timestamp,
+            Scalar::Time => SqlType::LocalTime,
+            Scalar::Timestamp => SqlType::LocalTimestamp,
+            Scalar::TimestampWithZone => SqlType::Timestamptz,
             Scalar::Interval => SqlType::Interval,
         };
         if self.is_array { SqlType::array(kind) } else { kind }
@@ -168,17 +171,21 @@ impl WireType {
             digits @ 0.. if self.base.scalar == Scalar::Numeric => {
                 format!("({},{})", digits >> 16, digits & 0xffff)
             }
+            length @ 0.. if self.base.scalar == Scalar::Char => format!("({length})"),
             _ => String::new(),
         };
         format!("{}{digits}{}", self.base.title, if self.is_array { "[]" } else { "" })
     }
 }
 
-/// Returns the type modifier, which has a decimal's precision and scale, or -1.
+/// Returns the type modifier, which has a decimal's precision and scale, a `CHAR`'s length, or -1.
 pub(crate) fn modifier(kind: &SqlType) -> i32 {
     match kind {
         SqlType::Decimal(precision, scale) => {
             i32::try_from(precision << 16 | scale).map_or(-1, |digits| digits + MODIFIER_OFFSET)
+        }
+        SqlType::Char(length @ 1..) => {
+            i32::try_from(*length).map_or(-1, |length| length + MODIFIER_OFFSET)
         }
         SqlType::Array(element) if !element.is_nested() => modifier(element),
         _ => -1,

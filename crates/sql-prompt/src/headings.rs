@@ -1,8 +1,9 @@
 //! Column headings for a terminal, which show an expression instead of its generated name.
 
-use ottla_sql_language::parser::syntax::{Expr, FromBody, Query, SelectItem};
+use ottla_sql_language::parser::syntax::{Expr, FromBody, Query, SelectItem, UNNAMED};
+use ottla_sql_language::parser::without_needless_quotes;
 
-/// The prefix of the names that the server generates.
+/// The prefix of the names that ksqlDB's language generates.
 const GENERATED_PREFIX: &str = "KSQL_COL_";
 /// A longer heading is truncated.
 const HEADING_CHARACTERS_MAX: usize = 40;
@@ -35,16 +36,17 @@ fn select_list(query: &Query) -> &[SelectItem] {
 }
 
 fn rename(name: &mut String, item: &SelectItem) {
-    if let SelectItem::Expression(expression, None) = item
+    if let SelectItem::Expression(expression, alias) = item
         && !matches!(expression, Expr::Column(..) | Expr::Field(..))
-        && name.starts_with(GENERATED_PREFIX)
+        && (name.starts_with(UNNAMED)
+            || name.starts_with(GENERATED_PREFIX) && alias.as_ref() != Some(name))
     {
         *name = heading(expression);
     }
 }
 
 fn heading(expression: &Expr) -> String {
-    let text = expression.to_string();
+    let text = without_needless_quotes(expression.to_string());
     // Operators are printed in parentheses, and subqueries on several lines.
     let text = text.strip_prefix('(').and_then(|inner| inner.strip_suffix(')')).unwrap_or(&text);
     let text = text.lines().map(str::trim).collect::<Vec<_>>().join(" ");

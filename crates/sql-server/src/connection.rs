@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ottla_http_server::Login;
 use ottla_sql::Engine;
 use ottla_sql::SqlState;
+use ottla_sql::datetime::ZONE_SETTING;
 use ottla_sql::datum::{Datum, Row};
 use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
@@ -18,7 +19,7 @@ use ottla_sql::parser::{Parameter, substitute};
 use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::types::{Column, SqlType};
-use ottla_sql::undeclared::InferredSource;
+use ottla_sql::undeclared::{InferredSource, TopicName};
 use tokio::sync::mpsc;
 
 use crate::SqlConfig;
@@ -156,12 +157,23 @@ impl Connection {
             .collect())
     }
 
-    /// Infers the columns of the topic that a name refers to, unless the name is declared.
+    /// Infers the columns of the topics that some of a query's names refer to.
     ///
     /// # Errors
-    /// Fails if the name is ambiguous, or the topic cannot be read.
-    pub async fn infer(&self, name: &str) -> Result<Option<InferredSource>, ApiError> {
-        Ok(Box::pin(select::infer_sources(&self.server, &self.session, &[name])).await?.pop())
+    /// Fails if a name is ambiguous, or a topic cannot be read.
+    pub async fn infer(
+        &self,
+        query: &Query,
+        names: &[&str],
+    ) -> Result<Vec<InferredSource>, ApiError> {
+        let names = TopicName::all_in(query, names);
+        Box::pin(select::infer_sources_for(
+            &self.server,
+            &self.session,
+            &names,
+            Language::Postgresql,
+        ))
+        .await
     }
 
     /// Plans a query without running it, and returns its columns.
@@ -226,6 +238,9 @@ impl Connection {
             let message = format!("{LANGUAGE_PROPERTY} applies only to requests over HTTP.");
             return Err(ApiError::new(BAD_REQUEST, message));
         }
+        if next.properties.get(ZONE_SETTING) != self.session.properties.get(ZONE_SETTING) {
+            return Err(ApiError::new(BAD_REQUEST, "Use SET TIME ZONE to change the time zone."));
+        }
         let entries = next.properties.iter().chain(&next.variables);
         if entries.map(|(name, value)| name.len() + value.len()).sum::<usize>() > SESSION_BYTES_MAX
         {
@@ -264,6 +279,14 @@ impl Connection {
         };
         overrides::check(&self.server.config.settings, ON_ERROR_SETTING, choice.name())
             .map_err(|error| ApiError::new(BAD_REQUEST, error))
+    }
+
+    /// Sets the time zone of the following statements. `None` is UTC.
+    pub fn set_time_zone(&mut self, name: Option<&str>) {
+        match name {
+            Some(name) => self.session.properties.insert(ZONE_SETTING.to_owned(), name.to_owned()),
+            None => self.session.properties.remove(ZONE_SETTING),
+        };
     }
 
     /// Removes the session's settings and variables.

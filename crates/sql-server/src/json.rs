@@ -2,7 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_sql::datum::Datum;
+use ottla_sql::datetime::client_text;
+use ottla_sql::datum::{Datum, widened};
 use ottla_sql::json::Json;
 pub(crate) use ottla_sql::json::{map, number, object, text};
 use ottla_sql::types::{Column, ColumnRole, SqlType};
@@ -30,7 +31,12 @@ fn convert(value: &Datum, quotes_documents: bool) -> Json {
         Datum::Boolean(value) => Json::Boolean(*value),
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => number(value),
         Datum::Double(value) => Json::Double(*value),
+        Datum::Real(value) => Json::Double(widened(*value)),
+        Datum::LocalTime(_) | Datum::LocalTimestamp(_) | Datum::Timestamptz(_) => {
+            client_text(value).map_or(Json::Null, text)
+        }
         Datum::String(_)
+        | Datum::Char(_)
         | Datum::Date(_)
         | Datum::Time(_)
         | Datum::Timestamp(_)
@@ -52,8 +58,10 @@ fn convert(value: &Datum, quotes_documents: bool) -> Json {
     }
 }
 
-/// Describes a type.
+/// Describes a type. If ksqlDB's clients do not know it, they see the type of its values in a
+/// result, and `sqlType` has its name.
 pub(crate) fn schema(kind: &SqlType) -> Json {
+    let sent = kind.for_ksqldb_clients();
     let (fields, member) = match kind {
         SqlType::Struct(fields) => {
             let field = |(name, kind): &(String, SqlType)| {
@@ -66,8 +74,11 @@ pub(crate) fn schema(kind: &SqlType) -> Json {
         _ => (Json::Null, Json::Null),
     };
     let mut description =
-        vec![("type".to_owned(), text(kind.base_type_name())), ("fields".to_owned(), fields)];
+        vec![("type".to_owned(), text(sent.base_type_name())), ("fields".to_owned(), fields)];
     description.push(("memberSchema".to_owned(), member));
+    if !kind.is_nested() && sent != *kind {
+        description.push(("sqlType".to_owned(), text(kind.to_string())));
+    }
     if let SqlType::Decimal(precision, scale) = kind {
         let parameters = object([("precision", number(precision)), ("scale", number(scale))]);
         description.push(("parameters".to_owned(), parameters));

@@ -14,6 +14,7 @@ use ottla_streams::KEY_PREFIXES;
 
 use crate::config::{EMIT_INTERVAL, STREAMS_PREFIX, is_recognized, strip_streams_prefix};
 use crate::keys::{self, SERVER_KEYS};
+use ottla_sql::datetime::{ZONE_SETTING, Zone};
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
 const DENIED: &str = "ksql.properties.overrides.denylist";
@@ -155,6 +156,10 @@ fn rejection_message(key: &str) -> String {
 
 /// Rejects a setting that a request may not override.
 pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
+    // Many drivers always send their time zone.
+    if key == ZONE_SETTING {
+        return Zone::from_setting(value).map(drop);
+    }
     check_not_removed(strip_streams_prefix(key)).map_err(|error| error.to_string())?;
     if !is_recognized(key) {
         let error = "Not recognizable as ksql, streams, consumer, or producer property";

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::formats::Format;
-use crate::parser::CustomTypes;
-use crate::parser::syntax::SourceKind;
+use crate::names::{are_similar, shown};
+use crate::parser::syntax::{ColumnRule, SourceKind};
+use crate::parser::{CustomTypes, Relations};
 use crate::types::{Column, ColumnRole, SqlType};
 pub use views::{MaterializedView, PlainView, ViewKey};
 
@@ -80,6 +81,12 @@ pub struct Source {
     /// Present for a materialized view. Its value has all selected columns, so a key column that
     /// is selected occurs twice in `columns`.
     pub view: Option<MaterializedView>,
+    /// Present for a table that `CREATE TABLE` without `WITH` has created, with a rule for each value
+    /// column. It owns its topic, and its columns are laid out as those of a view.
+    pub rules: Option<Vec<ColumnRule>>,
+    /// Whether PostgreSQL's language has named the columns. Otherwise, it shows uppercase names in
+    /// lowercase.
+    pub has_exact_names: bool,
     /// Whether only its own query can write to the source, as for `CREATE SOURCE` and for views.
     pub is_read_only: bool,
     /// ID of the query that populates the source, if any.
@@ -110,9 +117,42 @@ impl Source {
         if self.view.is_some() { "materialized view" } else { self.kind.name() }
     }
 
+    /// Returns true if the value has every column that queries can read.
+    pub fn has_whole_values(&self) -> bool {
+        self.view.is_some() || self.rules.is_some()
+    }
+
+    /// Returns true if dropping the source deletes its topic.
+    pub fn owns_topic(&self) -> bool {
+        self.rules.is_some() || self.view.as_ref().is_some_and(|view| view.owns_topic)
+    }
+
+    /// Returns the name that PostgreSQL's language has for a column or a pseudocolumn.
+    pub fn shown_name(&self, name: &str) -> String {
+        let has_column = |name: &str| self.columns.iter().any(|column| column.name == name);
+        let lowercase = shown(name);
+        let is_exact = self.has_exact_names && has_column(name) || has_column(&lowercase);
+        if is_exact { name.to_owned() } else { lowercase }
+    }
+
+    /// Returns the type that PostgreSQL's language has for a column of this type.
+    pub fn shown_type(&self, kind: &SqlType) -> SqlType {
+        let kind = kind.with_microseconds();
+        if self.has_exact_names { kind } else { kind.with_shown_fields() }
+    }
+
+    /// Returns the source with PostgreSQL's types for ksqlDB's times, which read the same records.
+    pub(crate) fn with_microseconds(&self) -> Self {
+        let mut source = self.clone();
+        source.columns.iter_mut().for_each(|column| column.kind = column.kind.with_microseconds());
+        source
+    }
+
     /// Returns the columns that queries can read, in the order of `SELECT *`.
-    pub fn visible_columns(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().filter(|column| self.view.is_none() || column.role != ColumnRole::Key)
+    pub fn visible_columns(&self) -> impl Iterator<Item = &Column> + Clone {
+        self.columns
+            .iter()
+            .filter(|column| !self.has_whole_values() || column.role != ColumnRole::Key)
     }
 
     /// Returns the key columns.
@@ -160,4 +200,15 @@ pub struct Catalog {
     pub plain_views: BTreeMap<String, Arc<PlainView>>,
     /// Custom types.
     pub types: CustomTypes,
+}
+
+impl Relations for Catalog {
+    fn similar(&self, name: &str) -> Vec<String> {
+        let names = self.sources.keys().chain(self.plain_views.keys());
+        names.filter(|other| are_similar(name, other)).cloned().collect()
+    }
+
+    fn is_postgresql_table(&self, name: &str) -> bool {
+        self.sources.get(name).is_some_and(|source| source.rules.is_some())
+    }
 }

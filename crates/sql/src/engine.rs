@@ -25,6 +25,7 @@ mod statement_plan;
 mod store_query;
 mod stored_standard;
 mod stream_pull;
+mod table;
 mod time_order;
 mod topic_filter;
 mod values;
@@ -39,13 +40,14 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use crate::budget::MemoryBudget;
 use crate::catalog::{Catalog, Source};
+use crate::datetime::{ZONE_SETTING, Zone};
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
 use crate::expression::{Settings, TypedExpr};
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::{CompressedSize, LimitsLookup};
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
-use crate::parser::{parse, substitute};
+use crate::parser::{Context, parse_in, substitute};
 pub use crate::plan::QueryChoices;
 use crate::plan::{JoinInputs, QueryShape};
 use crate::processing_errors::{ErrorReporter, HANDLER};
@@ -69,7 +71,7 @@ pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
-const SERVER_SETTING_PREFIXES: [&str; 13] = [
+const SERVER_SETTING_PREFIXES: [&str; 14] = [
     "access.control.",
     "allow.everyone.",
     "authentication.",
@@ -83,6 +85,7 @@ const SERVER_SETTING_PREFIXES: [&str; 13] = [
     "ssl.keystore.reload",
     "ssl.keystore.watch.",
     "super.users",
+    ZONE_SETTING,
 ];
 
 /// A topic's partition count and replication factor.
@@ -274,7 +277,9 @@ impl Engine {
     /// Substitutes variables and parses the statements.
     pub fn parse(&self, text: &str) -> Result<Vec<Parsed>> {
         let text = substitute(text, &self.variables)?;
-        parse(&text, &mut self.catalog.types.clone())
+        let language = requested_language(&self.settings);
+        let context = Context { language, relations: Some(&self.catalog), parameters: &[] };
+        parse_in(&text, &mut self.catalog.types.clone(), context)
     }
 
     fn setting(&self, key: &str) -> Option<&str> {
@@ -336,6 +341,9 @@ impl Engine {
                 Ok(StatementOutcome::Done)
             }
             Statement::Set(key, value) => {
+                if key == ZONE_SETTING {
+                    Zone::from_setting(value).map_err(Error::new)?;
+                }
                 self.settings.insert(key.clone(), value.clone());
                 Ok(StatementOutcome::Done)
             }

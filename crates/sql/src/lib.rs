@@ -40,7 +40,7 @@ pub use engine::{Engine, StatementOutcome};
 pub use error::{Error, ErrorKind, Result, SqlState};
 use ottla_sql_language::stack;
 pub use ottla_sql_language::{
-    budget, datum, error, expression, functions, interval, json, jsonb, numeric, parser, row_error,
-    rules, text_form, time, types,
+    budget, datetime, datum, error, expression, functions, interval, json, jsonb, names, numeric,
+    parser, row_error, rules, text_form, time, types,
 };
 pub use time::set_server_zone;

@@ -15,16 +15,51 @@ use std::sync::Arc;
 use crate::catalog::{Source, TopicFormat};
 use crate::error::{Result, refuse};
 use crate::formats::{Format, FormatKind, INFERRED, INFERRED_EXACTLY};
-use crate::parser::quoted;
-use crate::parser::syntax::SourceKind;
+use crate::parser::syntax::{Query, SourceKind};
 use crate::rules::Language;
 use crate::schemas::Schemas;
 use crate::types::{Column, Columns};
-use names::{KEY_COLUMN, VALUE_COLUMN};
+use names::{KEY_COLUMN, VALUE_COLUMN, own_name};
 pub use sample::Sample;
 
 /// Maximum number of columns that a notice lists.
 const NOTICE_COLUMNS_MAX: usize = 8;
+
+/// The name by which a statement reads a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TopicName<'n> {
+    pub name: &'n str,
+    /// Whether it has no quotes in PostgreSQL's language, and therefore prefers a lowercase topic.
+    pub is_folded: bool,
+}
+
+impl<'n> TopicName<'n> {
+    /// Returns each of the names once, as a query has written it.
+    pub fn all_in(query: &Query, names: &[&'n str]) -> Vec<Self> {
+        let references = query.references();
+        let is_folded = |name: &str| {
+            references
+                .iter()
+                .any(|reference| reference.name == name && reference.location.is_folded)
+        };
+        let distinct =
+            names.iter().enumerate().filter(|(index, name)| !names[..*index].contains(name));
+        distinct.map(|(_, name)| Self { name, is_folded: is_folded(name) }).collect()
+    }
+
+    /// Returns the topic that the name refers to.
+    ///
+    /// # Errors
+    /// Fails as [`find_topic`] does.
+    pub fn find<'t>(
+        self,
+        topics: impl Iterator<Item = &'t str> + Clone,
+    ) -> Result<Option<&'t str>> {
+        let lowercase = self.name.to_lowercase();
+        let folded = topics.clone().find(|topic| self.is_folded && *topic == lowercase);
+        folded.map_or_else(|| find_topic(self.name, topics), |topic| Ok(Some(topic)))
+    }
+}
 
 /// Returns the topic with exactly this name, or else the only one whose name differs in case.
 ///
@@ -92,15 +127,18 @@ impl InferredSource {
         schemas: &dyn Schemas,
         language: Language,
     ) -> Result<Self> {
-        let (key_format, key_type) = match registry::key(&topic.name, &sample.keys, schemas)? {
-            Some(key) => key,
-            None => (FormatKind::Kafka, sample.keys.key_type()),
-        };
-        let value = match registry::value(&topic.name, &sample.values, schemas)? {
+        let (key_format, key_type) =
+            match registry::key(&topic.name, &sample.keys, schemas, language)? {
+                Some(key) => key,
+                None => (FormatKind::Kafka, sample.keys.key_type()),
+            };
+        let value = match registry::value(&topic.name, &sample.values, schemas, language)? {
             Some(value) => value,
             None => sampled_value(sample, language),
         };
-        let mut columns = vec![Column::key(KEY_COLUMN, key_type)];
+        let key = own_name(KEY_COLUMN, language);
+        let is_taken = value.columns.iter().any(|(name, _)| *name == key);
+        let mut columns = vec![Column::key(if is_taken { KEY_COLUMN } else { &key }, key_type)];
         columns.extend(value.columns.into_iter().map(|(name, kind)| Column::value(name, kind)));
         let is_table = topic.is_compacted == Some(true);
         let source = Source {
@@ -118,6 +156,8 @@ impl InferredSource {
             timestamp: None,
             watermark_delay_ms: None,
             view: None,
+            rules: None,
+            has_exact_names: language == Language::Postgresql,
             is_read_only: true,
             query: None,
             partitions: topic.partitions,
@@ -138,11 +178,11 @@ fn sampled_value(sample: Sample, language: Language) -> ValueLayout {
     let count = sample.values.count;
     let plain_type = sample.values.plain_type();
     let records = format!("{count} sampled record{}", if count == 1 { "" } else { "s" });
-    let mut columns = sample.into_json_columns();
+    let mut columns = sample.into_json_columns(language);
     if columns.is_empty() {
         return ValueLayout {
             format: FormatKind::Kafka.into(),
-            columns: vec![(VALUE_COLUMN.to_owned(), plain_type)],
+            columns: vec![(own_name(VALUE_COLUMN, language), plain_type)],
             is_unwrapped: false,
             origin: if count == 0 { "no values to sample".to_owned() } else { records },
         };
@@ -160,8 +200,9 @@ fn sampled_value(sample: Sample, language: Language) -> ValueLayout {
 }
 
 fn notice(source: &Source, topic: &TopicDescription, origin: &str) -> String {
-    let describe =
-        |column: &Column| format!("{} {}", quoted(&column.name), column.kind.base_type_name());
+    let describe = |column: &Column| {
+        format!("{} {}", declaration::name(&column.name), column.kind.base_type_name())
+    };
     let listed: Vec<_> = source.columns.iter().take(NOTICE_COLUMNS_MAX).map(describe).collect();
     let more = match source.columns.len() - listed.len() {
         0 => String::new(),

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use super::{Call, Compiler, Form, TypedExpr};
+use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::growth::growth;
 use crate::functions::{CallResult, ResolvedFunction, check_constant, clock_value, postgresql};
-use crate::parser::syntax::{CONCATENATION, Expr, TYPE_LIMIT};
+use crate::parser::syntax::{CONCATENATION, Expr};
 use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::text_form;
@@ -44,9 +45,6 @@ impl Compiler<'_> {
                 self.check_cast(value, &kind)?;
                 self.convert_other(value.clone(), &kind)
             }
-            [value, _] if name == TYPE_LIMIT && self.rules != Rules::Postgresql => {
-                Ok(value.clone())
-            }
             _ => self.typed_call(name, arguments, typed),
         }
     }
@@ -65,21 +63,40 @@ impl Compiler<'_> {
             };
             typed = typed.into_iter().map(as_text).collect::<Result<_>>()?;
         }
-        if matches!(name, "CONCAT" | "CONCAT_WS") && self.rules == Rules::Postgresql {
-            typed = typed.into_iter().map(|argument| self.as_text(argument)).collect();
+        let is_postgresql = self.rules == Rules::Postgresql;
+        let is_padded = |argument: &TypedExpr| matches!(argument.kind, Some(SqlType::Char(_)));
+        if is_postgresql && matches!(name, "CONCAT" | "CONCAT_WS")
+            || name == "OCTET_LENGTH" && typed.iter().any(is_padded)
+        {
+            typed =
+                typed.into_iter().map(|argument| self.as_text(argument)).collect::<Result<_>>()?;
         } else if matches!(name, "CONCAT" | CONCATENATION) && self.is_standard() {
             typed = self.as_strings(arguments, typed)?;
         }
-        let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
-        let function = self.resolve(name, arguments, &kinds)?;
-        if let Some(value) = self.statement_time.and_then(|now| clock_value(name, now)) {
-            return Ok(TypedExpr::literal(function.result, value));
+        if self.needs_instants(name, arguments, &typed) {
+            typed = typed.into_iter().map(|argument| self.as_instant(argument)).collect();
+        }
+        let typed = self.with_local_text(name, typed)?;
+        let kinds = types_of(&typed);
+        let mut function = self.resolve(name, arguments, &kinds)?;
+        if let Some(now) = self.statement_time.filter(|_| typed.is_empty()) {
+            let value = match self.rules {
+                Rules::Postgresql => datetime::clock_value(name, now, &self.zone()?),
+                _ => clock_value(name, now),
+            };
+            if let Some(value) = value {
+                return Ok(TypedExpr::literal(function.result, value));
+            }
+        }
+        if let Some(body) = function.zoned.take()
+            && let Some(zone) = self.local_zone()?
+        {
+            function.body = Arc::new(move |arguments| body(arguments, &zone));
         }
         let convert = |(argument, kind): (TypedExpr, _)| match kind {
             Some(kind) if argument.kind.is_some() => self.convert(argument, kind),
             _ => Ok(argument),
         };
-        let is_postgresql = self.rules == Rules::Postgresql;
         let call = Call {
             arguments: typed
                 .into_iter()
@@ -105,7 +122,44 @@ impl Compiler<'_> {
         if name == "COALESCE" && self.is_standard() {
             return Ok(coalesce(call, function.result));
         }
-        Ok(self.finish_call(call, function.result))
+        self.with_own_type(self.finish_call(call, function.result))
+    }
+
+    /// Returns true if a call means a record's time as a time, and not as a number.
+    fn needs_instants(&self, name: &str, arguments: &[Expr], typed: &[TypedExpr]) -> bool {
+        if !typed.iter().any(|argument| self.is_record_time(argument)) {
+            return false;
+        }
+        match (name, arguments) {
+            ("TO_CHAR", [_, Expr::Literal(Datum::String(template))]) => {
+                !template.contains(['9', '0'])
+            }
+            _ => self.resolve(name, arguments, &types_of(typed)).is_err(),
+        }
+    }
+
+    /// Replaces the instants that a function writes as text with their text in the session's zone.
+    fn with_local_text(&self, name: &str, arguments: Vec<TypedExpr>) -> Result<Vec<TypedExpr>> {
+        let text: fn(&Datum, &Zone) -> Option<String> = match name {
+            "ARRAY_TO_STRING" | "FORMAT" => datetime::text,
+            "ARRAY_TO_JSON" | "TO_JSON" | "TO_JSONB" => datetime::json_text,
+            _ if name.contains("_BUILD_") => datetime::json_text,
+            _ => return Ok(arguments),
+        };
+        let Some(zone) = self.local_zone()? else { return Ok(arguments) };
+        let convert = |argument: TypedExpr| {
+            let Some(kind) = argument.kind.as_ref().filter(|kind| kind.has_zone()) else {
+                return argument;
+            };
+            let kind = kind.map_scalars(&str::to_owned, &|kind| {
+                if kind.has_zone() { SqlType::String } else { kind.clone() }
+            });
+            let zone = zone.clone();
+            self.strict_call(kind, vec![argument], move |values| {
+                Ok(text_form::with_instants_as_text(&values[0], &|instant| text(instant, &zone)))
+            })
+        };
+        Ok(arguments.into_iter().map(convert).collect())
     }
 
     /// Chooses an overload. In PostgreSQL's language, a string literal also fits any other type.
@@ -131,7 +185,9 @@ impl Compiler<'_> {
         let as_untyped = || untyped_from(0).or_else(|| untyped_from(1));
         // `array || 'text'` reads an array.
         let has_array = kinds.iter().any(|kind| matches!(kind, Some(SqlType::Array(_))));
-        match (name == CONCATENATION && has_array).then(as_untyped).flatten() {
+        // These functions give a literal the type of their other arguments.
+        let is_uniform = matches!(name, "COALESCE" | "GREATEST" | "LEAST" | "NULLIF");
+        match (is_uniform || name == CONCATENATION && has_array).then(as_untyped).flatten() {
             Some(function) => Ok(function),
             None => as_strings().or_else(|error| as_untyped().ok_or(error)),
         }
@@ -185,12 +241,13 @@ impl Compiler<'_> {
     }
 
     /// Converts an argument to its text form, in which a boolean is `t` or `f`.
-    fn as_text(&self, argument: TypedExpr) -> TypedExpr {
+    pub(super) fn as_text(&self, argument: TypedExpr) -> Result<TypedExpr> {
         if matches!(argument.kind, None | Some(SqlType::String)) {
-            return argument;
+            return Ok(argument);
         }
-        let text = |values: &[Datum]| Ok(Datum::string(text_form::text(&values[0])));
-        self.strict_call(SqlType::String, vec![argument], text)
+        let zone = self.zone()?;
+        let text = move |values: &[Datum]| Ok(Datum::string(text_form::text_in(&values[0], &zone)));
+        Ok(self.strict_call(SqlType::String, vec![argument], text))
     }
 
     /// Converts the operands of `||` to strings, unless one of them is `BYTES` or is nested, or
@@ -208,6 +265,10 @@ impl Compiler<'_> {
         }
         operands.into_iter().map(|operand| self.convert_other(operand, &SqlType::String)).collect()
     }
+}
+
+fn types_of(arguments: &[TypedExpr]) -> Vec<Option<SqlType>> {
+    arguments.iter().map(|argument| argument.kind.clone()).collect()
 }
 
 fn is_string_literal(expression: &Expr) -> bool {

@@ -7,9 +7,11 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_java::decimal::{Decimal, Rounding};
 
 use super::postgresql_cast;
+use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 use crate::functions::CallResult;
 use crate::interval::Interval;
+use crate::names;
 use crate::rules::Rules;
 use crate::time::{self, DAY};
 use crate::types::SqlType;
@@ -20,6 +22,9 @@ pub fn is_supported(from: &SqlType, to: &SqlType, rules: Rules) -> bool {
     use SqlType::{Array, Boolean, Bytes, Date, Map, String, Struct, Time, Timestamp};
     match (from, to) {
         _ if from == to => true,
+        (SqlType::Char(_), to) => is_supported(&String, to),
+        (from, SqlType::Char(_)) => is_supported(from, &String),
+        _ if rules == Rules::Postgresql && datetime::can_convert(from, to) => true,
         (_, String) => *from != Bytes || rules == Rules::Postgresql,
         (String, Array(element)) => rules == Rules::Postgresql && is_supported(from, element),
         (String, to) => !to.is_nested() && (*to != Bytes || rules == Rules::Postgresql),
@@ -60,15 +65,26 @@ pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
 
 /// Like [`convert`]. Under the standard rules, a number that overflows an integer is an error.
 pub fn convert_by(value: &Datum, to: &SqlType, rules: Rules) -> CallResult {
-    let convert = |value: &Datum, to: &SqlType| convert_by(value, to, rules);
+    convert_in(value, to, rules, &Zone::UTC)
+}
+
+/// Like [`convert_by`], in a time zone.
+pub fn convert_in(value: &Datum, to: &SqlType, rules: Rules, zone: &Zone) -> CallResult {
+    let convert = |value: &Datum, to: &SqlType| convert_in(value, to, rules, zone);
     if value.is_null() {
         return Ok(Datum::Null);
     }
     // The types that ksqlDB lacks have PostgreSQL's casts under all rules.
-    let has_own_type = matches!(value, Datum::Json(_) | Datum::Jsonb(_))
-        || matches!(to, SqlType::Numeric | SqlType::Uuid | SqlType::Json | SqlType::Jsonb);
+    let has_own_type = value.has_microseconds()
+        || matches!(value, Datum::Json(_) | Datum::Jsonb(_) | Datum::Real(_) | Datum::Char(_))
+        || to.has_microseconds()
+        || to.is_json()
+        || matches!(
+            to,
+            SqlType::Numeric | SqlType::Uuid | SqlType::Smallint | SqlType::Real | SqlType::Char(_)
+        );
     if (rules == Rules::Postgresql || has_own_type)
-        && let Some(converted) = postgresql_cast::convert(value, to)
+        && let Some(converted) = postgresql_cast::convert(value, to, zone)
     {
         return converted;
     }
@@ -113,7 +129,12 @@ pub fn convert_by(value: &Datum, to: &SqlType, rules: Rules) -> CallResult {
         }
         (SqlType::Struct(target_fields), Datum::Struct(fields)) => {
             let field = |(name, kind): &(String, SqlType)| {
-                let found = fields.iter().find(|(other, _)| **other == **name);
+                let names = fields.iter().map(|(other, _)| &**other);
+                let index = match rules {
+                    Rules::Postgresql => names::find(name, names),
+                    _ => names.into_iter().position(|other| other == name),
+                };
+                let found = index.map(|index| &fields[index]);
                 let value = found.map_or(Ok(Datum::Null), |(_, value)| convert(value, kind))?;
                 Ok::<_, String>((Arc::from(&name[..]), value))
             };
@@ -195,7 +216,7 @@ fn parse_string(text: &str, to: &SqlType, rules: Rules) -> Option<Datum> {
         SqlType::Timestamp if rules == Rules::Legacy => {
             Datum::Timestamp(time::parse_iso_timestamp(text)?)
         }
-        SqlType::Interval => Datum::Interval(Interval::parse(text)?),
+        SqlType::Interval => Datum::Interval(Interval::parse_ksqldb(text)?),
         SqlType::Date => Datum::Date(time::parse_date_part(text)?),
         SqlType::Time => Datum::Time(time::parse_time(text)?),
         SqlType::Timestamp => Datum::Timestamp(time::parse_timestamp(text)?),

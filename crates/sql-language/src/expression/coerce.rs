@@ -5,12 +5,13 @@
 
 use ottla_java::decimal::Decimal;
 
-use super::cast::{convert, convert_by, parse_boolean};
+use super::cast::{convert, parse_boolean};
 use super::{Compiler, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
 use crate::functions::signature::{self, widens};
 use crate::parser::syntax::Expr;
+use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
@@ -72,12 +73,18 @@ impl Compiler<'_> {
                 return Ok(Some(SqlType::Struct(fields)));
             }
             (_, Expr::Literal(Datum::String(text))) if common != SqlType::String => {
-                return text_type(text, &common, self.rules).map(Some);
+                return self.text_type(text, &common).map(Some);
             }
             _ => {}
         }
         let Some(kind) = self.compile_item(item)?.kind else { return Ok(Some(common)) };
         let kinds = [&common, &kind];
+        if self.rules == Rules::Postgresql
+            && (kinds.iter().all(|kind| kind.has_date())
+                || kinds.iter().all(|kind| kind.is_string()))
+        {
+            return Ok(signature::wider(&common, &kind));
+        }
         if self.is_standard()
             && kinds.contains(&&SqlType::Date)
             && kinds.contains(&&SqlType::Timestamp)
@@ -147,8 +154,7 @@ impl Compiler<'_> {
                 parts
             }
             (Expr::Literal(value), _) => {
-                let value = &self.literal_value(value);
-                let value = coerce_literal(value, kind, self.rules)?;
+                let value = self.coerce_literal(value, kind)?;
                 return Ok(TypedExpr::literal(Some(kind.clone()), value));
             }
             _ => {
@@ -170,57 +176,63 @@ fn no_common_type(common: &SqlType, kind: &impl std::fmt::Display, item: &Expr) 
 
 /// Returns the error for a literal that is no value of a type.
 fn invalid_literal(value: &impl std::fmt::Display, kind: &SqlType) -> Error {
-    let is_time = matches!(kind, SqlType::Date | SqlType::Time | SqlType::Timestamp);
+    let is_time = kind.is_temporal();
     let state =
         if is_time { SqlState::InvalidDatetimeFormat } else { SqlState::InvalidTextRepresentation };
     Error::new(format!("invalid input syntax for type {}: \"{value}\".", kind.base_type_name()))
         .with_state(state)
 }
 
-/// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
-fn coerce_literal(value: &Datum, kind: &SqlType, rules: Rules) -> Result<Datum> {
-    let invalid = || invalid_literal(value, kind);
-    match (value, kind) {
-        (Datum::String(_), _) if rules == Rules::Postgresql => {
-            convert_by(value, kind, rules).map_err(|_| invalid())
-        }
-        (Datum::String(text), SqlType::Boolean) => {
-            parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
-        }
-        (Datum::String(_), _) => convert(value, kind).map_err(|_| invalid()),
-        _ => {
-            convert_by(value, kind, if rules == Rules::Postgresql { rules } else { Rules::Ksqldb })
-                .map_err(Error::new)
+impl Compiler<'_> {
+    /// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
+    fn coerce_literal(&self, value: &Datum, kind: &SqlType) -> Result<Datum> {
+        let invalid = || invalid_literal(value, kind);
+        match (value, kind) {
+            (Datum::String(_), _) if self.rules == Rules::Postgresql && !kind.is_temporal() => {
+                self.convert_value(value, kind).map_err(|_| invalid())
+            }
+            _ if self.rules == Rules::Postgresql => {
+                self.convert_value(value, kind).map_err(operation_error)
+            }
+            (Datum::String(text), SqlType::Boolean) => {
+                parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
+            }
+            (Datum::String(_), _) => convert(value, kind).map_err(|_| invalid()),
+            _ => convert(value, kind).map_err(Error::new),
         }
     }
-}
 
-/// Converts a string literal so that it can be compared with a value of type `other`.
-pub(super) fn adapted_literal(text: &str, other: &SqlType, rules: Rules) -> Result<TypedExpr> {
-    let kind = text_type(text, other, rules)?;
-    let value = coerce_literal(&Datum::string(text), &kind, rules)?;
-    Ok(TypedExpr::literal(Some(kind), value))
-}
+    /// Converts a string literal so that it can be compared with a value of type `other`.
+    pub(super) fn adapted_literal(&self, text: &str, other: &SqlType) -> Result<TypedExpr> {
+        let kind = self.text_type(text, other)?;
+        let value = self.coerce_literal(&Datum::string(text), &kind)?;
+        Ok(TypedExpr::literal(Some(kind), value))
+    }
 
-/// Returns the common type of a string literal and items of type `common`.
-fn text_type(text: &str, common: &SqlType, rules: Rules) -> Result<SqlType> {
-    let invalid = || invalid_literal(&text, common);
-    // PostgreSQL reads `'NaN'` and `'Infinity'` as doubles too.
-    if !common.is_numeric() || *common == SqlType::Double && rules == Rules::Postgresql {
-        coerce_literal(&Datum::string(text), common, rules)?;
-        return Ok(common.clone());
+    /// Returns the common type of a string literal and items of type `common`.
+    fn text_type(&self, text: &str, common: &SqlType) -> Result<SqlType> {
+        let rules = self.rules;
+        if matches!(common, SqlType::Char(_)) {
+            return Ok(SqlType::Char(0));
+        }
+        let invalid = || invalid_literal(&text, common);
+        // PostgreSQL reads `'NaN'` and `'Infinity'` as doubles too.
+        if !common.is_numeric() || common.is_floating() && rules == Rules::Postgresql {
+            self.coerce_literal(&Datum::string(text), common)?;
+            return Ok(common.clone());
+        }
+        let number = Decimal::parse(text.trim()).ok_or_else(invalid)?;
+        if *common == SqlType::Double {
+            return Ok(SqlType::Double);
+        }
+        let integer = text.trim().parse::<i64>();
+        let kind = match integer {
+            Ok(number) if i32::try_from(number).is_ok() => SqlType::Integer,
+            Ok(_) => SqlType::Bigint,
+            Err(_) => decimal_type(&number),
+        };
+        common_type(common, &kind, rules).ok_or_else(invalid)
     }
-    let number = Decimal::parse(text.trim()).ok_or_else(invalid)?;
-    if *common == SqlType::Double {
-        return Ok(SqlType::Double);
-    }
-    let integer = text.trim().parse::<i64>();
-    let kind = match integer {
-        Ok(number) if i32::try_from(number).is_ok() => SqlType::Integer,
-        Ok(_) => SqlType::Bigint,
-        Err(_) => decimal_type(&number),
-    };
-    common_type(common, &kind, rules).ok_or_else(invalid)
 }
 
 /// Returns the smallest decimal type that holds a decimal literal.

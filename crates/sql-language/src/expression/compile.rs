@@ -8,7 +8,7 @@ use super::{Call, Compiler, Form, TypedExpr, cast};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
-use crate::numeric;
+use crate::names;
 use crate::parser::Names;
 use crate::parser::syntax::Expr;
 use crate::rules::Rules;
@@ -24,6 +24,11 @@ fn literal_type(value: &Datum) -> Option<SqlType> {
         Datum::Boolean(_) => SqlType::Boolean,
         Datum::Integer(_) => SqlType::Integer,
         Datum::Bigint(_) => SqlType::Bigint,
+        Datum::Real(_) => SqlType::Real,
+        Datum::Char(_) => SqlType::Char(0),
+        Datum::LocalTime(_) => SqlType::LocalTime,
+        Datum::LocalTimestamp(_) => SqlType::LocalTimestamp,
+        Datum::Timestamptz(_) => SqlType::Timestamptz,
         Datum::Double(_) => SqlType::Double,
         Datum::Decimal(number) => decimal_type(number),
         Datum::String(_) => SqlType::String,
@@ -68,8 +73,7 @@ impl Compiler<'_> {
                 Ok(TypedExpr::literal(Some(kind.clone()), value.clone()))
             }
             Expr::Literal(value) => {
-                let value = self.literal_value(value);
-                Ok(TypedExpr::literal(literal_type(&value), value))
+                self.with_own_type(TypedExpr::literal(literal_type(value), value.clone()))
             }
             Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
             Expr::Column(_, name, _) => {
@@ -81,7 +85,7 @@ impl Compiler<'_> {
                 };
                 let kind = self.columns[index].1.clone();
                 self.used_columns.insert(index);
-                Ok(TypedExpr::column(kind, index))
+                self.with_own_type(TypedExpr::column(kind, index))
             }
             Expr::Variable(name) => {
                 let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name)
@@ -93,7 +97,10 @@ impl Compiler<'_> {
                     Ok(scope.variables.get(index).cloned().unwrap_or_default())
                 }))
             }
-            Expr::Field(inner, name) => Self::field(self.compile_expression(inner)?, inner, name),
+            Expr::Field(inner, name) => {
+                let typed = self.compile_expression(inner)?;
+                self.field(typed, inner, name)
+            }
             Expr::Subscript(inner, index) => self.subscript(inner, index),
             Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
                 Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
@@ -111,16 +118,6 @@ impl Compiler<'_> {
             Expr::Plus(inner) => self.compile_expression(inner),
             Expr::Interval(length, _) => {
                 Ok(TypedExpr::literal(Some(SqlType::Interval), Datum::Interval(*length)))
-            }
-            Expr::Arithmetic(..)
-                if self.rules == Rules::Postgresql
-                    && let Some(concatenation) = expression.with_concatenation_last() =>
-            {
-                // The compiled items are known by their addresses.
-                let items = std::mem::take(&mut self.items);
-                let typed = self.compile_expression(&concatenation);
-                self.items = items;
-                typed
             }
             Expr::Arithmetic(operator, left, right) => {
                 self.arithmetic(expression, *operator, left, right)
@@ -156,6 +153,7 @@ impl Compiler<'_> {
             }
             Expr::Cast(inner, kind) => {
                 let inner = self.compile_expression(inner)?;
+                let inner = if kind.is_temporal() { self.as_instant(inner) } else { inner };
                 self.check_cast(&inner, kind)?;
                 let converted = self.convert(inner, kind.clone())?;
                 Ok(self.null_on_error(self.memory_limit.apply_to(converted)))
@@ -163,16 +161,6 @@ impl Compiler<'_> {
             Expr::Array(items) => self.array(items),
             Expr::Map(entries) => self.map(entries),
             Expr::Struct(fields) => self.structure(fields),
-        }
-    }
-
-    /// Returns the value of a literal. One with an exponent is exact in PostgreSQL's language.
-    pub(super) fn literal_value(&self, value: &Datum) -> Datum {
-        match value {
-            Datum::Double(number) if self.rules == Rules::Postgresql => {
-                numeric::shortest(*number).map_or_else(|| value.clone(), Datum::Decimal)
-            }
-            other => other.clone(),
         }
     }
 
@@ -186,7 +174,7 @@ impl Compiler<'_> {
     }
 
     /// Compiles the access to a field of `inner`, which is already compiled.
-    pub(super) fn field(typed: TypedExpr, inner: &Expr, name: &str) -> Result<TypedExpr> {
+    pub(super) fn field(&self, typed: TypedExpr, inner: &Expr, name: &str) -> Result<TypedExpr> {
         if let Some(kind) = typed.kind.as_ref().filter(|kind| kind.is_json()) {
             let name = name.to_lowercase();
             refuse!(
@@ -201,7 +189,13 @@ impl Compiler<'_> {
                 typed.kind.map_or("null".to_owned(), |kind| kind.to_string())
             );
         };
-        let Some(index) = fields.iter().position(|(field, _)| field == name) else {
+        let index = names::find(name, fields.iter().map(|(field, _)| &field[..])).filter(|index| {
+            // In ksqlDB's language, a name with a lowercase letter had quotes.
+            self.rules == Rules::Postgresql
+                || fields[*index].0 == name
+                || !name.contains(char::is_lowercase)
+        });
+        let Some(index) = index else {
             let known = fields.iter().map(|(field, _)| &field[..]);
             let hint = ottla_java::similar::nearest(name, known)
                 .map(|suggestion| format!(" Did you mean {suggestion}?"));
@@ -241,8 +235,7 @@ impl Compiler<'_> {
         match &typed.kind {
             Some(SqlType::Array(element)) => {
                 let element = (**element).clone();
-                let is_integer =
-                    matches!(index.kind, None | Some(SqlType::Integer | SqlType::Bigint));
+                let is_integer = index.kind.as_ref().is_none_or(SqlType::is_integer);
                 let index = if self.is_standard() && !is_integer {
                     self.convert(index, SqlType::Bigint)?
                 } else {

@@ -8,6 +8,7 @@ use super::temporal::epoch_ms;
 use super::{Compiler, Form, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
+use crate::functions::signature::wider;
 use crate::parser::syntax::{Comparison, Expr};
 use crate::rules::Rules;
 use crate::time;
@@ -28,7 +29,11 @@ fn is_time_column(expression: &Expr) -> bool {
 
 impl Compiler<'_> {
     pub(super) fn condition(&mut self, expression: &Expr) -> Result<TypedExpr> {
-        let typed = self.compile_expression(expression)?;
+        let mut typed = self.compile_expression(expression)?;
+        if self.rules == Rules::Postgresql && matches!(expression, Expr::Literal(Datum::String(_)))
+        {
+            typed = self.convert(typed, SqlType::Boolean)?;
+        }
         match &typed.kind {
             Some(SqlType::Boolean) | None => Ok(self.operand(typed, NULL_CONDITION)),
             Some(kind) => refuse!("Expected a condition, but {expression} is of type {kind}"),
@@ -46,6 +51,8 @@ impl Compiler<'_> {
         let second = self.compile_expression(right)?;
         let second = self.adapt(second, left, &first)?;
         let first = self.adapt(first, right, &second)?;
+        let first = self.as_instant_beside(first, &second);
+        let second = self.as_instant_beside(second, &first);
         match (&first.kind, &second.kind) {
             (Some(a), Some(b)) if !is_comparable(operator, a, b, self.rules) => {
                 refuse!(
@@ -81,6 +88,20 @@ impl Compiler<'_> {
         other: &Expr,
         other_typed: &TypedExpr,
     ) -> Result<TypedExpr> {
+        if self.rules == Rules::Postgresql {
+            let operand = self.for_record_time(operand, other_typed)?;
+            return match (operand.as_literal(), &operand.kind, &other_typed.kind) {
+                (Some(Datum::String(text)), Some(SqlType::String), Some(kind))
+                    if !matches!(
+                        kind,
+                        SqlType::String | SqlType::Json | SqlType::Map(..) | SqlType::Struct(_)
+                    ) =>
+                {
+                    self.adapted_literal(text, kind)
+                }
+                _ => Ok(operand),
+            };
+        }
         let text = operand.as_literal().and_then(Datum::as_str);
         let is_time_number = is_time_column(other) && other_typed.kind == Some(SqlType::Bigint);
         match (text, &operand.kind, &other_typed.kind) {
@@ -100,30 +121,24 @@ impl Compiler<'_> {
                     && (kind.is_numeric()
                         || matches!(kind, SqlType::Boolean | SqlType::Interval)) =>
             {
-                super::coerce::adapted_literal(text, kind, self.rules)
+                self.adapted_literal(text, kind)
             }
-            (Some(_), Some(SqlType::String), Some(SqlType::Date))
-                if self.rules == Rules::Postgresql =>
-            {
-                self.convert(operand, SqlType::Date)
-            }
-            (Some(text), Some(SqlType::String), Some(kind))
-                if matches!(kind, SqlType::Uuid | SqlType::Jsonb)
-                    || self.rules == Rules::Postgresql
-                        && matches!(kind, SqlType::Array(_) | SqlType::Bytes) =>
-            {
-                super::coerce::adapted_literal(text, kind, self.rules)
+            (Some(text), Some(SqlType::String), Some(kind @ (SqlType::Uuid | SqlType::Jsonb))) => {
+                self.adapted_literal(text, kind)
             }
             _ => Ok(operand),
         }
     }
 
-    /// Converts a string operand to the other operand's temporal type, and a date to a timestamp
-    /// where necessary.
+    /// Converts the operands to the wider type, if they are different kinds of times or strings.
     fn convert_times(&self, left: TypedExpr, right: TypedExpr) -> Result<(TypedExpr, TypedExpr)> {
         let (Some(a), Some(b)) = (&left.kind, &right.kind) else { return Ok((left, right)) };
         let kind = match [a, b] {
+            [SqlType::Char(_), SqlType::String] | [SqlType::String, SqlType::Char(_)] => {
+                SqlType::String
+            }
             _ if a == b || !a.is_temporal() && !b.is_temporal() => return Ok((left, right)),
+            _ if self.rules == Rules::Postgresql => wider(a, b).expect("the types are comparable"),
             kinds if kinds.contains(&&SqlType::Time) => SqlType::Time,
             _ => SqlType::Timestamp,
         };
@@ -165,7 +180,7 @@ impl Compiler<'_> {
         let (kind, mut items) = self.coerce_to_common_type(&all)?;
         let value = items.remove(0);
         // The order of doubles distinguishes values that are equal.
-        let has_total_order = kind.is_some_and(|kind| kind != SqlType::Double);
+        let has_total_order = kind.is_some_and(|kind| !kind.is_floating());
         let constants: Option<Vec<_>> =
             items.iter().map(|item| item.as_literal().cloned()).collect();
         if let Some(mut sorted) =
@@ -206,8 +221,14 @@ impl Compiler<'_> {
         pattern: &Expr,
         escape: Option<char>,
     ) -> Result<TypedExpr> {
+        // Only the value keeps the spaces of a `CHAR`.
         let value = self.like_operand(value)?;
-        let pattern = self.like_operand(pattern)?;
+        let is_padded = matches!(value.kind, Some(SqlType::Char(_)));
+        let value = if is_padded { self.as_text(value)? } else { value };
+        let mut pattern = self.like_operand(pattern)?;
+        if matches!(pattern.kind, Some(SqlType::Char(_))) {
+            pattern = self.convert(pattern, SqlType::String)?;
+        }
         let text_of = |value: &Datum| match value {
             Datum::Null => Ok(None),
             Datum::String(text) => Ok(Some(Arc::clone(text))),
@@ -230,7 +251,7 @@ impl Compiler<'_> {
     fn like_operand(&mut self, operand: &Expr) -> Result<TypedExpr> {
         let typed = self.compile_expression(operand)?;
         match &typed.kind {
-            Some(kind) if *kind != SqlType::String && self.is_standard() => {
+            Some(kind) if !kind.is_string() && self.is_standard() => {
                 refuse!("LIKE needs strings, but {operand} is of type {kind}. Add a CAST.")
             }
             _ => Ok(self.operand(typed, NO_TEXT)),

@@ -49,7 +49,8 @@ impl Compiler<'_> {
         }
         // A value of another type could be large, and a query is compiled more than once.
         let has_fixed_size = inner.kind.as_ref().is_some_and(|kind| {
-            !kind.is_nested() && !matches!(kind, SqlType::String | SqlType::Bytes)
+            !kind.is_nested()
+                && !matches!(kind, SqlType::String | SqlType::Char(_) | SqlType::Bytes)
         });
         match (is_constant && has_fixed_size).then(|| constant_value(&inner)).flatten() {
             Some(value) => TypedExpr::literal(inner.kind, value),

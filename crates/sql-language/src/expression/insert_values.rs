@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use super::cast::convert;
 use super::{Compiler, Scope};
-use crate::datum::Datum;
+use crate::datum::{Datum, unpadded, widened};
 use crate::error::{Error, Result, SqlState, refuse};
 use crate::parser::syntax::Expr;
+use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::types::SqlType;
+use crate::{datetime, names};
 
 impl Compiler<'_> {
-    /// Evaluates an expression for insertion into a column.
+    /// Evaluates an expression for insertion into a column that a ksqlDB statement has declared.
     pub fn evaluate_for_insert(
         &mut self,
         item: &Expr,
@@ -37,6 +39,12 @@ impl Compiler<'_> {
             "Expected type {kind} for field `{column}` but got {}({value}){hint}",
             value.base_type_name()
         )
+    }
+
+    /// Evaluates the value for a column of one of ksqlDB's times, with its microseconds.
+    pub fn evaluate_time(&mut self, item: &Expr, kind: &SqlType) -> Result<Datum> {
+        let value = self.evaluate_constant(item)?;
+        self.convert_value(&value, &kind.with_microseconds()).map_err(operation_error)
     }
 
     fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
@@ -87,9 +95,9 @@ impl Compiler<'_> {
             (Expr::Struct(items), SqlType::Struct(fields)) => {
                 let mut fitted = Vec::with_capacity(fields.len());
                 for (name, kind) in fields {
-                    let found = items.iter().find(|(item, _)| item == name);
+                    let found = field(items.iter().map(|(item, value)| (&item[..], value)), name);
                     let value = match found {
-                        Some((_, item)) => self.evaluate_as(item, kind)?,
+                        Some(item) => self.evaluate_as(item, kind)?,
                         None => Some(Datum::Null),
                     };
                     let Some(value) = value else { return Ok(None) };
@@ -97,17 +105,30 @@ impl Compiler<'_> {
                 }
                 Some(Datum::Struct(fitted.into()))
             }
-            // Such a literal may be negative zero, which a decimal is not.
-            (Expr::Literal(value @ Datum::Double(_)), SqlType::Double) => Some(value.clone()),
+            (_, SqlType::Time | SqlType::Timestamp) if self.rules == Rules::Postgresql => {
+                let exact = self.evaluate_time(item, kind)?;
+                convert(&datetime::round(&exact, 3), kind).ok()
+            }
             _ => widen(self.evaluate_constant(item)?, kind),
         })
     }
+}
+
+/// Returns the value that a struct has for a field.
+fn field<'s, T>(mut fields: impl Iterator<Item = (&'s str, T)> + Clone, name: &str) -> Option<T> {
+    let index = names::find(name, fields.clone().map(|(name, _)| name))?;
+    fields.nth(index).map(|(_, value)| value)
 }
 
 /// Converts a value to `kind` if that does not truncate it.
 fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
     match (kind, &value) {
         (_, Datum::Null) => Some(value),
+        (_, Datum::Real(number)) => widen(Datum::Double(widened(*number)), kind),
+        (_, Datum::Char(text)) => widen(Datum::string(unpadded(text)), kind),
+        (SqlType::Date | SqlType::Time | SqlType::Timestamp, _) if value.has_microseconds() => {
+            convert(&datetime::round(&value, 3), kind).ok()
+        }
         (SqlType::Array(element), Datum::Array(items)) => {
             let items = items.iter().map(|item| widen(item.clone(), element));
             items.collect::<Option<Vec<_>>>().map(Datum::array)
@@ -121,8 +142,8 @@ fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
         }
         (SqlType::Struct(fields), Datum::Struct(items)) => {
             let field = |(name, kind): &(String, SqlType)| {
-                let found = items.iter().find(|(item, _)| **item == **name);
-                let value = found.map_or(Datum::Null, |(_, value)| value.clone());
+                let found = field(items.iter().map(|(item, value)| (&**item, value)), name);
+                let value = found.cloned().unwrap_or_default();
                 Some((Arc::from(&name[..]), widen(value, kind)?))
             };
             Some(Datum::Struct(fields.iter().map(field).collect::<Option<_>>()?))

@@ -4,8 +4,8 @@ use super::{Compiler, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::parser::syntax::Expr;
-use crate::text_form;
 use crate::types::SqlType;
+use crate::{datetime, text_form};
 
 impl Compiler<'_> {
     /// Compiles `value -> 'key'` or `value ->> 'key'` for a struct, as which the objects of an
@@ -23,8 +23,8 @@ impl Compiler<'_> {
             return Ok(None);
         };
         let is_exact = fields.iter().any(|(name, _)| *name == **key);
-        let name = if is_exact { key.to_string() } else { key.to_uppercase() };
-        let field = Self::field(value.clone(), &expressions[0], &name)?;
+        let name = if is_exact { key.to_string() } else { key.to_lowercase() };
+        let field = self.field(value.clone(), &expressions[0], &name)?;
         match &field.kind {
             _ if operator == "->" => Ok(Some(field)),
             Some(kind) if kind.is_nested() => {
@@ -34,6 +34,9 @@ impl Compiler<'_> {
                 Ok(match &values[0] {
                     Datum::Jsonb(part) => part.unquoted().map_or(Datum::Null, Datum::String),
                     Datum::Boolean(value) => Datum::string(value.to_string()),
+                    instant @ Datum::Timestamptz(_) => {
+                        datetime::record_text(instant).map_or(Datum::Null, Datum::string)
+                    }
                     other => Datum::string(text_form::text(other)),
                 })
             }))),
@@ -47,7 +50,8 @@ impl Compiler<'_> {
         step: TypedExpr,
     ) -> Result<TypedExpr> {
         if let Some(kind) = &step.kind
-            && !matches!(kind, SqlType::String | SqlType::Integer | SqlType::Bigint)
+            && *kind != SqlType::String
+            && !kind.is_integer()
         {
             refuse!(
                 DatatypeMismatch,

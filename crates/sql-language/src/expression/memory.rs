@@ -45,7 +45,9 @@ impl MemoryLimit {
     /// Makes an expression count its result, unless its type has a fixed size.
     pub(super) fn apply_to(self, inner: TypedExpr) -> TypedExpr {
         let can_grow = |kind: &SqlType| {
-            kind.is_nested() || kind.is_json() || matches!(kind, SqlType::String | SqlType::Bytes)
+            kind.is_nested()
+                || kind.is_json()
+                || matches!(kind, SqlType::String | SqlType::Char(_) | SqlType::Bytes)
         };
         if !inner.kind.as_ref().is_none_or(can_grow) {
             return inner;

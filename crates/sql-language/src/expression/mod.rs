@@ -1,5 +1,6 @@
 //! Type-checks expressions and compiles them into functions of a row.
 
+mod assignment;
 mod call;
 pub mod cast;
 mod coerce;
@@ -16,6 +17,7 @@ pub mod memory;
 pub mod operators;
 mod placeholders;
 mod postgresql_cast;
+mod record_times;
 mod scope;
 mod supervisor;
 mod temporal;
@@ -24,6 +26,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::functions::{CallResult, FunctionRegistry};
@@ -188,6 +191,8 @@ pub struct Compiler<'c> {
     /// The value of `NOW()`. If it is `None`, each evaluation reads the clock.
     pub statement_time: Option<i64>,
     pub memory_limit: MemoryLimit,
+    /// The `BIGINT` columns that hold a record's time, which PostgreSQL's language converts.
+    pub record_times: Vec<usize>,
     /// The compiled items of lists, by address. Finding a list's common type and converting to it
     /// both need the items, and lists can be nested.
     items: BTreeMap<*const Expr, TypedExpr>,
@@ -213,6 +218,7 @@ impl<'c> Compiler<'c> {
             rules: Rules::Ksqldb,
             statement_time: None,
             memory_limit: MemoryLimit::KSQLDB,
+            record_times: Vec::new(),
             items: BTreeMap::new(),
             variables: Vec::new(),
             depth: 0,
@@ -258,12 +264,58 @@ impl<'c> Compiler<'c> {
 
     /// Converts a value to a type. Under the standard rules, a constant that does not fit is an error.
     fn convert(&self, inner: TypedExpr, kind: SqlType) -> Result<TypedExpr> {
-        match inner.as_literal() {
-            Some(value) if self.is_standard() => {
-                let value = cast::convert_by(value, &kind, self.rules).map_err(operation_error)?;
-                Ok(TypedExpr::literal(Some(kind), value))
+        if let Some(value) = inner.as_literal().filter(|_| self.is_standard()) {
+            let value = self.convert_value(value, &kind).map_err(operation_error)?;
+            return Ok(TypedExpr::literal(Some(kind), value));
+        }
+        let is_instant = |kind: &SqlType| kind.has_zone() || *kind == SqlType::Timestamp;
+        if inner.kind.iter().chain([&kind]).any(is_instant)
+            && let Some(zone) = self.local_zone()?
+        {
+            let result = kind.clone();
+            let cast = move |values: &[Datum]| {
+                cast::convert_in(&values[0], &kind, Rules::Postgresql, &zone)
+            };
+            return Ok(self.strict_call(result, vec![inner], cast));
+        }
+        Ok(self.fallible(inner.cast_to(kind, self.rules), false))
+    }
+
+    /// Converts a constant. In a one-time query, a string such as `today` is a time.
+    fn convert_value(&self, value: &Datum, kind: &SqlType) -> CallResult {
+        if self.rules != Rules::Postgresql {
+            return cast::convert_by(value, kind, self.rules);
+        }
+        let has_time = value.has_microseconds()
+            || kind.any(&SqlType::is_temporal)
+            || matches!(value, Datum::Array(_));
+        let zone = if has_time { datetime::session_zone(self.settings)? } else { Zone::UTC };
+        let now_us = self.statement_time.map(|now_ms| now_ms.saturating_mul(1000));
+        datetime::convert(value, kind, &zone, now_us)
+            .unwrap_or_else(|| cast::convert_in(value, kind, self.rules, &zone))
+    }
+
+    /// Returns the session's time zone, which only PostgreSQL's language has.
+    fn zone(&self) -> Result<Zone> {
+        match self.rules {
+            Rules::Postgresql => datetime::session_zone(self.settings).map_err(operation_error),
+            _ => Ok(Zone::UTC),
+        }
+    }
+
+    /// Returns the session's time zone, unless it is UTC.
+    fn local_zone(&self) -> Result<Option<Zone>> {
+        self.zone().map(|zone| (!zone.is_utc()).then_some(zone))
+    }
+
+    /// Converts ksqlDB's times to PostgreSQL's in that language.
+    fn with_own_type(&self, inner: TypedExpr) -> Result<TypedExpr> {
+        let is_coarse = |kind: &SqlType| matches!(kind, SqlType::Time | SqlType::Timestamp);
+        match inner.kind.clone() {
+            Some(kind) if self.rules == Rules::Postgresql && kind.any(&is_coarse) => {
+                self.convert(inner, kind.with_microseconds())
             }
-            _ => Ok(self.fallible(inner.cast_to(kind, self.rules), false)),
+            _ => Ok(inner),
         }
     }
 

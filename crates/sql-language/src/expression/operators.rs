@@ -5,10 +5,11 @@ use std::cmp::Ordering;
 use ottla_java::decimal::{Decimal, Rounding};
 
 use super::cast::fit_decimal;
-use super::{Compiler, Form, Scope, TypedExpr};
+use super::{Compiler, Form, Scope, TypedExpr, postgresql_cast};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::CallResult;
+use crate::interval::{Interval, in_range};
 use crate::numeric::{self, DIVISION_BY_ZERO};
 use crate::parser::syntax::{Arithmetic, Comparison, Expr};
 use crate::rules::Rules;
@@ -40,7 +41,10 @@ fn arithmetic_type(
     if !left.is_numeric() || !right.is_numeric() {
         return None;
     }
-    if *left == SqlType::Double || *right == SqlType::Double {
+    if left == right && matches!(left, SqlType::Smallint | SqlType::Real) {
+        return Some(left.clone());
+    }
+    if left.is_floating() || right.is_floating() {
         return Some(SqlType::Double);
     }
     if !left.is_decimal() && !right.is_decimal() {
@@ -85,8 +89,8 @@ impl Compiler<'_> {
         if operator == Arithmetic::Subtract && left.kind == Some(SqlType::Jsonb) {
             return self.typed_call("-", &[], vec![left, right]);
         }
-        let left = self.as_number(left, &right)?;
-        let mut right = self.as_number(right, &left)?;
+        let left = self.as_instant_beside(self.as_number(left, &right)?, &right);
+        let mut right = self.as_instant_beside(self.as_number(right, &left)?, &left);
         if let Some(typed) = self.temporal_arithmetic(operator, &left, &right)? {
             return Ok(typed);
         }
@@ -166,17 +170,19 @@ impl Compiler<'_> {
         }
         let is_constant = inner.as_literal().is_some();
         let inner = self.operand(inner, NULL_OPERAND);
-        let typed = TypedExpr::new(inner.kind.clone(), move |scope| {
+        let kind = inner.kind.clone().expect("the operand has a type");
+        let typed = TypedExpr::new(kind.clone(), move |scope| {
             Ok(match (inner.eval)(scope)? {
-                Datum::Integer(number) => {
-                    Datum::from_integer(-i128::from(number), &SqlType::Integer)?
-                }
+                Datum::Integer(number) => Datum::from_integer(-i128::from(number), &kind)?,
+                Datum::Real(number) => Datum::Real(-number),
                 Datum::Bigint(number) => {
                     Datum::from_integer(-i128::from(number), &SqlType::Bigint)?
                 }
                 Datum::Double(number) => Datum::Double(-number),
                 Datum::Decimal(number) => Datum::Decimal(number.negated()),
-                Datum::Interval(length) => Datum::Interval(length.negated()),
+                Datum::Interval(length) => {
+                    Datum::Interval(in_range(Interval::default().minus(length))?)
+                }
                 _ => Datum::Null,
             })
         });
@@ -200,6 +206,11 @@ pub fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> 
             let a = a.as_f64().unwrap_or(f64::NAN);
             let b = b.as_f64().unwrap_or(f64::NAN);
             checked_double(operator, a, b).map(Datum::Double).map_err(str::to_owned)
+        }
+        // A double has enough digits for the rounding to be that of a single operation.
+        SqlType::Real => {
+            let [a, b] = [a, b].map(|operand| operand.as_f64().unwrap_or(f64::NAN));
+            postgresql_cast::real(checked_double(operator, a, b)?)
         }
         SqlType::Numeric => {
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
@@ -312,7 +323,7 @@ pub(super) fn is_comparable(
         (SqlType::Array(_), SqlType::Array(_))
         | (SqlType::Map(..), SqlType::Map(..))
         | (SqlType::Struct(_), SqlType::Struct(_)) => is_equality && left == right,
-        (SqlType::Date, SqlType::Timestamp) | (SqlType::Timestamp, SqlType::Date) => true,
+        _ if left.has_date() && right.has_date() || left.is_string() && right.is_string() => true,
         (SqlType::String, other) | (other, SqlType::String) if other.is_temporal() => true,
         _ => left == right || left.is_numeric() && right.is_numeric(),
     }
@@ -330,7 +341,7 @@ fn compare_values(a: &Datum, b: &Datum, rules: Rules) -> Option<Ordering> {
         let difference = orderings.find(|ordering| *ordering != Some(Ordering::Equal));
         return difference.unwrap_or_else(|| Some(a.len().cmp(&b.len())));
     }
-    if !matches!(a, Datum::Double(_)) && !matches!(b, Datum::Double(_)) {
+    if !a.is_floating() && !b.is_floating() {
         return Some(rules.collation().compare(a, b));
     }
     let a = a.as_f64()?;

@@ -2,8 +2,9 @@
 
 use ottla_java::decimal::Rounding;
 
-use super::cast::{convert_by, fit_decimal};
-use crate::datum::Datum;
+use super::cast::{convert_by, convert_in, fit_decimal};
+use crate::datetime::{self, Zone};
+use crate::datum::{Datum, unpadded};
 use crate::functions::CallResult;
 use crate::json::Json;
 use crate::jsonb::Jsonb;
@@ -12,7 +13,11 @@ use crate::types::SqlType;
 use crate::{numeric, text_form};
 
 /// Converts a value that is not NULL. Returns `None` if both languages have the same cast.
-pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
+pub(super) fn convert(value: &Datum, to: &SqlType, zone: &Zone) -> Option<CallResult> {
+    if let Some(converted) = datetime::convert(value, to, zone, None) {
+        return Some(converted);
+    }
+    let cast = |value: &Datum, to: &SqlType| convert_in(value, to, Rules::Postgresql, zone);
     let invalid = || format!("Cannot convert '{value}' to {to}");
     let integer = |number: Option<i128>| {
         let fitted = number.and_then(|number| Datum::from_integer(number, to).ok());
@@ -21,7 +26,40 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
     Some(match (value, to) {
         // Only a cast spells out a boolean.
         (Datum::String(_) | Datum::Boolean(_), SqlType::String) => return None,
-        (_, SqlType::String) => Ok(Datum::string(text_form::text(value))),
+        (Datum::String(text) | Datum::Char(text), SqlType::Char(length)) => {
+            Ok(padded(text, *length))
+        }
+        (Datum::Char(text), _) => cast(&Datum::string(unpadded(text)), to),
+        (_, SqlType::Char(_)) => cast(value, &SqlType::String).and_then(|text| cast(&text, to)),
+        (_, SqlType::String) => Ok(Datum::string(text_form::text_in(value, zone))),
+        (Datum::String(_), SqlType::Time | SqlType::Timestamp) => {
+            cast(value, &to.with_microseconds()).and_then(|time| cast(&time, to))
+        }
+        (Datum::Real(_), SqlType::Real)
+        | (Datum::LocalTime(_), SqlType::LocalTime)
+        | (Datum::LocalTimestamp(_), SqlType::LocalTimestamp)
+        | (Datum::Timestamptz(_), SqlType::Timestamptz) => Ok(value.clone()),
+        // Six digits of a `REAL` are significant.
+        (Datum::Real(number), _) if to.is_decimal() => {
+            match numeric::parse(&format!("{number:.5e}")) {
+                Some(digits) => cast(&Datum::Decimal(numeric::trimmed(&digits)), to),
+                None => Err(invalid()),
+            }
+        }
+        (Datum::Real(number), _) => cast(&Datum::Double((*number).into()), to),
+        (Datum::Double(number), SqlType::Real) => real(*number),
+        (Datum::Integer(_) | Datum::Bigint(_), SqlType::Real) => {
+            Ok(Datum::Real(value.as_i64()? as f32))
+        }
+        (Datum::Integer(_) | Datum::Bigint(_), SqlType::Smallint) => {
+            integer(value.as_i64().map(i128::from))
+        }
+        (Datum::Decimal(number), SqlType::Real) => text_form::parse_real(&number.to_string())
+            .map(Datum::Real)
+            .ok_or_else(|| format!("Numeric field overflow: {number:.50} does not fit into {to}")),
+        (Datum::String(text), SqlType::Real) => {
+            text_form::parse_real(text.trim()).map(Datum::Real).ok_or_else(invalid)
+        }
         (Datum::Json(_), SqlType::Json) | (Datum::Jsonb(_), SqlType::Jsonb) => Ok(value.clone()),
         (Datum::String(text), SqlType::Json) => Json::parse_exact(&**text)
             .map(|_| Datum::Json(text.clone()))
@@ -33,17 +71,12 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
         (Datum::String(text), SqlType::Bytes) => {
             text_form::parse_bytes(text).map(|bytes| Datum::Bytes(bytes.into())).ok_or_else(invalid)
         }
-        // ksqlDB completes a partial date.
-        (Datum::String(text), SqlType::Date | SqlType::Timestamp) if !starts_with_date(text) => {
-            Err(invalid())
-        }
         (Datum::String(text), SqlType::Uuid) => {
             text_form::parse_uuid(text).map(Datum::string).ok_or_else(invalid)
         }
         (Datum::String(text), SqlType::Array(kind)) => {
-            let element = |text: Option<String>| {
-                convert_by(&text.map_or(Datum::Null, Datum::string), kind, Rules::Postgresql)
-            };
+            let element =
+                |text: Option<String>| cast(&text.map_or(Datum::Null, Datum::string), kind);
             let elements = text_form::array_elements(text).ok_or_else(invalid);
             elements.and_then(|texts| texts.into_iter().map(element).collect()).map(Datum::Array)
         }
@@ -65,13 +98,13 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
         (Datum::String(text), SqlType::Double) => {
             text_form::parse_double(text.trim()).map(Datum::Double).ok_or_else(invalid)
         }
-        (Datum::String(text), SqlType::Integer | SqlType::Bigint) => {
+        (Datum::String(text), _) if to.is_integer() => {
             text.trim().parse().map_err(|_| invalid()).and_then(|number| integer(Some(number)))
         }
-        (Datum::Decimal(number), SqlType::Integer | SqlType::Bigint) => {
+        (Datum::Decimal(number), _) if to.is_integer() => {
             integer(number.with_scale(0, Rounding::HalfUp).unscaled.try_into().ok())
         }
-        (Datum::Double(number), SqlType::Integer | SqlType::Bigint) => {
+        (Datum::Double(number), _) if to.is_integer() => {
             #[expect(clippy::cast_possible_truncation, reason = "a large number saturates")]
             let rounded = number.round_ties_even() as i128;
             integer((!number.is_nan()).then_some(rounded))
@@ -84,10 +117,22 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Option<CallResult> {
     })
 }
 
-/// Returns true if a text starts with a year of at least three digits, a month and a day.
-fn starts_with_date(text: &str) -> bool {
-    let date = text.trim_start().split([' ', 'T', 't']).next().unwrap_or_default();
-    matches!(date.split('-').collect::<Vec<_>>()[..], [year, _, _] if year.len() >= 3)
+/// Cuts a text off at a length, or pads it to that length. The length 0 keeps the text.
+fn padded(text: &str, length: u32) -> Datum {
+    let length = length as usize;
+    Datum::Char(if length == 0 { text.into() } else { format!("{text:length$.length$}").into() })
+}
+
+/// Rounds a double to a `REAL`, unless that overflows or underflows.
+pub(super) fn real(number: f64) -> CallResult {
+    let rounded = number as f32;
+    if rounded.is_infinite() && number.is_finite() {
+        Err("Value out of range: overflow".to_owned())
+    } else if rounded == 0.0 && number != 0.0 {
+        Err("Value out of range: underflow".to_owned())
+    } else {
+        Ok(Datum::Real(rounded))
+    }
 }
 
 fn invalid_json(text: &str, to: &SqlType, reason: &str) -> String {

@@ -48,6 +48,7 @@ pub(super) fn register_standard(functions: &mut FunctionRegistry, rules: Rules) 
     }
     if rules == Rules::Postgresql {
         add("HISTOGRAM", "STRING", true, |_| histogram(usize::MAX));
+        add("SUM", "REAL", true, |_| nested(SqlType::Real, postgresql::Statistic::Sum));
         // A sum of doubles cannot undo a row exactly.
         for kind in NUMBERS {
             add("SUM_LIST", &format!("ARRAY<{kind}>"), kind != "DOUBLE", sum_of_lists);

@@ -4,6 +4,7 @@ use ottla_java::decimal::{Decimal, Rounding};
 
 use super::{CallResult, FunctionContext, FunctionRegistry, double_arg, integer_arg};
 use crate::datum::Datum;
+use crate::functions::signature::ordered_types;
 use crate::rules::Rules;
 use crate::types::SqlType;
 
@@ -243,9 +244,9 @@ fn register_conversions(functions: &mut FunctionRegistry) {
 
 pub(super) fn register_extremes(functions: &mut FunctionRegistry, rules: Rules) {
     let order = move |left: &&Datum, right: &&Datum| rules.collation().compare(left, right);
-    let kinds =
-        ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"];
-    let standard = ["INTERVAL", "UUID", "BOOLEAN"].into_iter().filter(|_| rules.is_standard());
+    let kinds: Vec<_> =
+        if rules == Rules::Postgresql { vec!["T"] } else { ordered_types(rules).collect() };
+    let standard = ["INTERVAL", "UUID", "BOOLEAN"].into_iter().filter(|_| rules == Rules::Standard);
     for kind in kinds.into_iter().chain(standard) {
         let params = format!("{kind}, {kind}...");
         functions.add_lenient("GREATEST", &params, kind, move |a| {

@@ -33,7 +33,13 @@ pub(super) fn resolve(
     };
     let is_strict = overload.is_strict;
     let body = overload.body.clone();
-    Ok(ResolvedFunction { arguments: converted, result, is_strict, body })
+    Ok(ResolvedFunction {
+        arguments: converted,
+        result,
+        is_strict,
+        body,
+        zoned: overload.zoned.clone(),
+    })
 }
 
 /// Returns the index of the best-matching signature, preferring a signature that needs no
@@ -63,7 +69,9 @@ pub fn choose_overload(
         let is_narrowed = fits.contains(&ArgumentMatch::Narrowed);
         let rank =
             (is_narrowed, is_widened, signature.variadic.is_some(), signature.generic_count());
-        candidates.push((rank, index, bindings));
+        let conversions = fits.iter().filter(|fit| **fit != ArgumentMatch::Exact).count();
+        let conversions = if rules == Rules::Postgresql { conversions } else { 0 };
+        candidates.push((rank, index, bindings, conversions));
     }
     let list = || {
         let names: Vec<_> = arguments
@@ -90,8 +98,9 @@ pub fn choose_overload(
         // An exact type is better than a double, and a timestamp is better than a date.
         let is_lossy =
             |param: &&ParamType| matches!(param, ParamType::Exact(SqlType::Double | SqlType::Date));
-        candidates
-            .sort_by_key(|(_, index, _)| signatures[*index].params.iter().filter(is_lossy).count());
+        candidates.sort_by_key(|(_, index, _, conversions)| {
+            (signatures[*index].params.iter().filter(is_lossy).count(), *conversions)
+        });
     } else if candidates.len() > 1 {
         return Err(Error::new(format!(
             "Function '{name}' cannot be resolved due to ambiguous method parameters ({}).\nUse CAST() to explicitly \
@@ -100,7 +109,7 @@ pub fn choose_overload(
             alternatives()
         )).with_state(SqlState::AmbiguousFunction));
     }
-    let (_, index, mut bindings) = candidates.remove(0);
+    let (_, index, mut bindings, _) = candidates.remove(0);
     if rules == Rules::Postgresql {
         // A decimal parameter may have only untyped arguments.
         bindings.entry('#').or_insert(SqlType::Numeric);

@@ -1,24 +1,21 @@
 //! The functions of PostgreSQL's language that ksqlDB's statements lack, or that have another
 //! meaning there. Each replaces all overloads of ksqlDB's function with the same name.
 
-mod age;
 mod arrays;
 mod case;
 mod checks;
 mod concatenation;
-mod extract;
 mod format;
 mod json;
-mod modifiers;
 mod number_template;
 mod numbers;
 mod regex;
 mod rounding;
 mod statistics;
 mod strings;
-mod to_char;
+mod time;
 
-use super::FunctionRegistry;
+use super::{FunctionContext, FunctionRegistry};
 use crate::rules::Rules;
 pub use checks::{check_constant, fixed_type, growth};
 pub use json::{set_columns, to_jsonb};
@@ -30,20 +27,21 @@ const ALIASES: [(&str, &str); 4] =
     [("CEILING", "CEIL"), ("POW", "POWER"), ("SUBSTRING", "SUBSTR"), ("TRIM", "BTRIM")];
 
 /// Adds the functions. An alias can also name one of the `shared` functions.
-pub(super) fn register(functions: &mut FunctionRegistry, shared: &FunctionRegistry) {
-    age::register(functions);
+pub(super) fn register(
+    functions: &mut FunctionRegistry,
+    shared: &FunctionRegistry,
+    function_context: &FunctionContext,
+) {
     case::register(functions);
     concatenation::register(functions);
     arrays::register(functions);
     json::register(functions);
-    extract::register(functions);
     format::register(functions);
-    modifiers::register(functions);
     numbers::register(functions, shared);
     rounding::register(functions);
     strings::register(functions);
     regex::register(functions);
-    to_char::register(functions);
+    time::register(functions, function_context);
     let random_uuid = shared.resolve("UUID", &[], Rules::Ksqldb).expect("ksqlDB has UUID()").body;
     functions.add_strict("GEN_RANDOM_UUID", "", "UUID", move |arguments| random_uuid(arguments));
     for (alias, name) in ALIASES {

@@ -6,12 +6,12 @@ use super::aggregate::{AggregateFunction, AggregateInputs, AggregateInstance, Fo
 use super::aggregates::nested;
 use super::{CallResult, FunctionRegistry, array_arg};
 use crate::datum::Datum;
+use crate::functions::signature::ordered_types;
+use crate::rules::Rules;
 use crate::types::SqlType;
 
-pub(super) fn register(functions: &mut FunctionRegistry) {
-    for kind in
-        ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"]
-    {
+pub(super) fn register(functions: &mut FunctionRegistry, rules: Rules) {
+    for kind in ordered_types(rules) {
         let plain = AggregateFunction::new(&format!("{kind}, !INTEGER"), false, |inputs| {
             top(inputs, false)
         });

@@ -151,6 +151,11 @@ impl ParamType {
         }
         Self::Exact(match text {
             "BOOLEAN" => SqlType::Boolean,
+            "SMALLINT" => SqlType::Smallint,
+            "REAL" => SqlType::Real,
+            "LOCAL_TIME" => SqlType::LocalTime,
+            "LOCAL_TIMESTAMP" => SqlType::LocalTimestamp,
+            "TIMESTAMPTZ" => SqlType::Timestamptz,
             "INTEGER" => SqlType::Integer,
             "BIGINT" => SqlType::Bigint,
             "DOUBLE" => SqlType::Double,
@@ -190,6 +195,8 @@ impl ParamType {
         let (Self::Exact(expected), Some(argument)) = (self, argument) else { return false };
         match (argument, expected) {
             (SqlType::String, SqlType::Interval | SqlType::Json | SqlType::Jsonb) => true,
+            (SqlType::LocalTimestamp | SqlType::Timestamptz, SqlType::Timestamp)
+            | (SqlType::LocalTime, SqlType::Time) => true,
             (SqlType::Bigint | SqlType::Decimal(_, 0), SqlType::Integer | SqlType::Bigint)
             | (SqlType::Date, SqlType::Timestamp) => rules.is_standard(),
             _ => false,
@@ -210,7 +217,7 @@ impl ParamType {
             (Self::Exact(expected), found) if widens(found, expected) => {
                 Some(ArgumentMatch::Widened)
             }
-            (Self::AnyDecimal, _) if argument.is_numeric() && *argument != SqlType::Double => {
+            (Self::AnyDecimal, _) if argument.is_numeric() && !argument.is_floating() => {
                 let own = argument.precision_and_scale();
                 let own = own.map_or(SqlType::Numeric, |(p, s)| SqlType::Decimal(p, s));
                 let common = common_type(bindings.get(&'#').unwrap_or(&own), &own, rules)?;
@@ -230,7 +237,10 @@ impl ParamType {
                     Some(ArgumentMatch::Widened)
                 }
                 None => {
-                    bindings.insert(*name, argument.clone());
+                    // Another argument may be longer.
+                    let is_padded = matches!(argument, SqlType::Char(_));
+                    bindings
+                        .insert(*name, if is_padded { SqlType::Char(0) } else { argument.clone() });
                     Some(ArgumentMatch::Exact)
                 }
             },
@@ -256,11 +266,28 @@ pub fn common_type(left: &SqlType, right: &SqlType, rules: Rules) -> Option<SqlT
         (SqlType::Array(left), SqlType::Array(right)) => {
             common_type(left, right, rules).map(SqlType::array)
         }
+        (SqlType::Real, other) | (other, SqlType::Real)
+            if other.is_numeric() && !other.is_floating() =>
+        {
+            Some(SqlType::Real)
+        }
         _ if scale(left).zip(scale(right)).is_some_and(|(left, right)| left != right) => {
             Some(SqlType::Numeric)
         }
         _ => wider(left, right),
     }
+}
+
+/// Returns the names of the scalar types that the functions which sort have overloads for.
+pub(super) fn ordered_types(rules: Rules) -> impl Iterator<Item = &'static str> {
+    let times: &[_] = match rules {
+        Rules::Postgresql => &["LOCAL_TIME", "TIMESTAMPTZ", "LOCAL_TIMESTAMP"],
+        _ => &["TIME", "TIMESTAMP"],
+    };
+    ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE"]
+        .iter()
+        .chain(times)
+        .copied()
 }
 
 /// Returns a type that both types widen to, if there is one.
@@ -269,6 +296,16 @@ pub fn wider(left: &SqlType, right: &SqlType) -> Option<SqlType> {
         && (matches!(left, SqlType::Decimal(..)) || matches!(right, SqlType::Decimal(..)))
     {
         return Some(SqlType::widest_decimal(a, b));
+    }
+    if left != right
+        && left.is_numeric()
+        && right.is_numeric()
+        && [left, right].contains(&&SqlType::Real)
+    {
+        return Some(SqlType::Double);
+    }
+    if left != right && matches!((left, right), (SqlType::Char(_), SqlType::Char(_))) {
+        return Some(SqlType::Char(0));
     }
     if left == right || widens(right, left) {
         return Some(left.clone());
@@ -279,7 +316,16 @@ pub fn wider(left: &SqlType, right: &SqlType) -> Option<SqlType> {
 /// Returns true if `from` converts implicitly to `to`.
 pub fn widens(from: &SqlType, to: &SqlType) -> bool {
     match (from, to) {
-        (SqlType::Integer, SqlType::Bigint)
+        (
+            SqlType::Smallint,
+            SqlType::Integer | SqlType::Bigint | SqlType::Numeric | SqlType::Double,
+        )
+        | (SqlType::Real, SqlType::Double)
+        | (SqlType::Char(_), SqlType::String)
+        | (SqlType::String | SqlType::Date, SqlType::LocalTimestamp | SqlType::Timestamptz)
+        | (SqlType::LocalTimestamp | SqlType::Timestamp, SqlType::Timestamptz)
+        | (SqlType::String | SqlType::Time, SqlType::LocalTime)
+        | (SqlType::Integer, SqlType::Bigint)
         | (SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..), SqlType::Numeric)
         | (
             SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..) | SqlType::Numeric,
@@ -288,7 +334,10 @@ pub fn widens(from: &SqlType, to: &SqlType) -> bool {
         | (SqlType::String, SqlType::Date | SqlType::Time | SqlType::Timestamp | SqlType::Bytes) => {
             true
         }
-        (SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..), SqlType::Decimal(p, s)) => {
+        (
+            SqlType::Smallint | SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..),
+            SqlType::Decimal(p, s),
+        ) => {
             let (precision, scale) = from.precision_and_scale().unwrap_or_default();
             precision - scale <= p - s && scale <= *s
         }

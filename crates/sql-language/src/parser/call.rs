@@ -1,10 +1,13 @@
 //! Parses function calls, including their special notations, `DISTINCT`, `ORDER BY` and `FILTER`.
 
-use super::syntax::{AggregateExpr, Expr, Location};
+use super::from::array_function;
+use super::syntax::{AggregateExpr, ELEMENTS, Expr, Location};
 use super::{Parser, TokenKind};
+use crate::datetime;
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::time::{self, FIELDS};
+use crate::time::FIELDS;
+use crate::types::SqlType;
 
 /// The functions whose first argument is a unit of time.
 const UNIT_FUNCTIONS: [&str; 6] =
@@ -31,6 +34,7 @@ impl Parser<'_> {
             {
                 return self.substring();
             }
+            "MAKE_INTERVAL" if !self.is_ksqldb => return self.make_interval(),
             _ => {}
         }
         let is_distinct = self.eat_keyword("DISTINCT");
@@ -64,9 +68,34 @@ impl Parser<'_> {
         }
         Ok(if call.is_distinct || call.filter.is_some() || !call.order_by.is_empty() {
             Expr::Aggregate(Box::new(call))
-        } else {
+        } else if self.is_ksqldb {
             Expr::Call(call.name, call.arguments)
+        } else {
+            expanded(call.name, call.arguments)
         })
+    }
+
+    /// Parses the arguments of `MAKE_INTERVAL`, which can have names.
+    fn make_interval(&mut self) -> Result<Expr> {
+        const NAMES: [&str; 7] = ["YEARS", "MONTHS", "WEEKS", "DAYS", "HOURS", "MINS", "SECS"];
+        let mut arguments = [const { None }; NAMES.len()];
+        let mut next = 0;
+        while !self.eat_symbol(")") {
+            if next > 0 {
+                self.expect_symbol(",")?;
+            }
+            let is_named = self.is_symbol(1, "=>") || self.is_symbol(1, ":=");
+            let named = NAMES.iter().position(|name| self.is_keyword(0, name));
+            let index = if is_named { named } else { Some(next) };
+            let Some(index) = index.filter(|index| arguments.get(*index) == Some(&None)) else {
+                return Err(self.unexpected());
+            };
+            self.position += if is_named { 2 } else { 0 };
+            arguments[index] = Some(self.expression()?);
+            next += 1;
+        }
+        let or_zero = |value: Option<Expr>| value.unwrap_or(Expr::Literal(Datum::Integer(0)));
+        Ok(Expr::call("MAKE_INTERVAL", arguments.map(or_zero)))
     }
 
     fn arguments(&mut self, function: &str) -> Result<Vec<Expr>> {
@@ -174,8 +203,11 @@ impl Parser<'_> {
     fn extract_arguments(&mut self) -> Result<Vec<Expr>> {
         let token = self.next();
         let name = token.text.trim_matches('\'').to_uppercase();
-        let known =
-            time::field(&name).ok().filter(|field| !self.is_ksqldb || FIELDS.contains(field));
+        let known = if self.is_ksqldb {
+            FIELDS.into_iter().find(|field| *field == name)
+        } else {
+            datetime::field(&name).ok()
+        };
         let Some(field) = known else {
             let hint = format!("The fields are {}.", FIELDS.join(", "));
             return Err(self.unsupported(token.location, &format!("EXTRACT of {name}"), &hint));
@@ -184,5 +216,33 @@ impl Parser<'_> {
         let value = self.expression()?;
         self.expect_symbol(")")?;
         Ok(vec![Expr::Unit(field.to_owned()), value])
+    }
+}
+
+/// Returns a call in PostgreSQL's language, in terms of the functions that the compiler has.
+fn expanded(name: String, mut arguments: Vec<Expr>) -> Expr {
+    let cast = match &name[..] {
+        _ if let Some(function) = array_function(&name) => {
+            return Expr::call("UNNEST", [Expr::call(function, arguments)]);
+        }
+        _ if arguments.len() != 1 => None,
+        "UNNEST" => return Expr::call("UNNEST", [Expr::call(ELEMENTS, arguments)]),
+        "AGE" => {
+            arguments.insert(0, Expr::call("CURRENT_DATE", []));
+            None
+        }
+        "BOOL" => Some(SqlType::Boolean),
+        "FLOAT4" => Some(SqlType::Real),
+        "FLOAT8" => Some(SqlType::Double),
+        "INT2" => Some(SqlType::Smallint),
+        "INT4" => Some(SqlType::Integer),
+        "INT8" => Some(SqlType::Bigint),
+        "TEXT" => Some(SqlType::String),
+        "TIMESTAMPTZ" => Some(SqlType::Timestamptz),
+        _ => None,
+    };
+    match cast {
+        Some(kind) => Expr::Cast(Box::new(arguments.remove(0)), kind),
+        None => Expr::Call(name, arguments),
     }
 }

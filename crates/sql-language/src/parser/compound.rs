@@ -43,9 +43,15 @@ impl Parser<'_> {
         let has_with = self.eat_keyword("WITH");
         // `RECURSIVE` can also be the name of a query.
         let is_recursive = has_with && self.is_identifier(1) && self.eat_keyword("RECURSIVE");
-        let with = if has_with { self.list(Self::named_query)? } else { Vec::new() };
+        let outer_names = self.with_names.len();
+        let with = if has_with {
+            self.list(|parser| parser.named_query(is_recursive))?
+        } else {
+            Vec::new()
+        };
         let mut query = self.set_operations()?;
         let order_by = self.order_by()?;
+        self.with_names.truncate(outer_names);
         let emit = self.emit()?.or(query.emit.take());
         let mut offset = self.offset()?;
         let limit = self.limit_clause()?;
@@ -117,9 +123,10 @@ impl Parser<'_> {
         Ok(Expr::Subquery(Box::new(Subquery { kind, value, query, location, bound: None })))
     }
 
-    fn named_query(&mut self) -> Result<NamedQuery> {
+    fn named_query(&mut self, is_recursive: bool) -> Result<NamedQuery> {
         let location = self.peek().location;
-        let name = self.identifier()?;
+        let name = self.term().map(|name| self.with_name(&name))?;
+        self.with_names.extend(is_recursive.then(|| name.clone()));
         let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
         self.expect_keyword("AS")?;
         // These hints for PostgreSQL's planner do not change the result.
@@ -132,6 +139,7 @@ impl Parser<'_> {
             let hint = "Collect each row's path in a column.";
             return Err(self.unsupported(self.peek().location, clause, hint));
         }
+        self.with_names.push(name.clone());
         Ok(NamedQuery { name, columns, query, location, is_view: false })
     }
 
@@ -201,7 +209,9 @@ impl Parser<'_> {
 
     /// Parses an optional `LIMIT` or `FETCH` clause.
     fn limit_clause(&mut self) -> Result<Option<i64>> {
-        if self.eat_keywords(&["LIMIT", "ALL"]) {
+        if self.eat_keywords(&["LIMIT", "ALL"])
+            || !self.is_ksqldb && self.eat_keywords(&["LIMIT", "NULL"])
+        {
             return Ok(None);
         }
         let count = |parser: &mut Self| {

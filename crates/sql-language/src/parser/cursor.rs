@@ -1,8 +1,11 @@
 //! The parser's token cursor and syntax errors.
 
+use std::collections::BTreeMap;
+
+use super::label::Label;
 use super::lexer::{Token, TokenKind, tokenize};
 use super::syntax::{Expr, Location};
-use super::{CustomTypes, Parameter, RESERVED};
+use super::{Context, CustomTypes, RESERVED};
 use crate::error::{Error, Result};
 use crate::stack::ensure_stack;
 
@@ -28,16 +31,27 @@ pub(super) struct Parser<'t> {
     pub(super) lambda_variables: Vec<String>,
     /// The number of set operations in the current statement. Each nests its left operand.
     pub(super) set_operations: usize,
-    /// Whether the current statement's form shows that it has ksqlDB's language.
+    /// Whether the current statement has ksqlDB's language.
     pub(super) is_ksqldb: bool,
-    pub(super) parameters: &'t [Parameter],
-    /// The indexes of the tokens that were parsed as identifiers.
-    pub(super) names: Vec<usize>,
+    pub(super) context: Context<'t>,
+    /// The name that PostgreSQL gives the column of the latest expression that has one.
+    pub(super) label: Option<Label>,
+    /// The names of the `WITH` queries in scope.
+    pub(super) with_names: Vec<String>,
+    /// The relations that earlier statements create.
+    pub(super) created: Vec<String>,
+    /// The end and the exact name for the start of each name in the current statement that needs
+    /// the catalog to be found.
+    pub(super) respelled: BTreeMap<usize, (usize, String)>,
 }
 
 impl<'t> Parser<'t> {
-    pub(super) fn new(text: &'t str, types: &'t mut CustomTypes) -> Result<Self> {
-        let tokens = tokenize(text)?;
+    pub(super) fn new(
+        text: &'t str,
+        types: &'t mut CustomTypes,
+        context: Context<'t>,
+    ) -> Result<Self> {
+        let tokens = without_system_schemas(tokenize(text)?);
         let lambda_variables = Vec::new();
         Ok(Self {
             text,
@@ -50,11 +64,46 @@ impl<'t> Parser<'t> {
             height: 0,
             lambda_variables,
             set_operations: 0,
-            is_ksqldb: false,
-            parameters: &[],
-            names: Vec::new(),
+            is_ksqldb: true,
+            context,
+            label: None,
+            with_names: Vec::new(),
+            created: Vec::new(),
+            respelled: BTreeMap::new(),
         })
     }
+}
+
+/// Removes the schemas before PostgreSQL's own names, and the `OPERATOR(…)` around its operators.
+fn without_system_schemas(mut tokens: Vec<Token>) -> Vec<Token> {
+    let is = |token: &Token, name: &str| match &token.kind {
+        TokenKind::Word(text) | TokenKind::Quoted(text) => text.eq_ignore_ascii_case(name),
+        TokenKind::Symbol(symbol) => *symbol == name,
+        _ => false,
+    };
+    if !tokens.iter().any(|token| is(token, "pg_catalog") || is(token, "information_schema")) {
+        return tokens;
+    }
+    let mut is_kept = vec![true; tokens.len()];
+    for start in 0..tokens.len() {
+        let has = |names: &[&str]| {
+            let fits = |(index, name): (usize, &&str)| {
+                tokens.get(start + index).is_some_and(|token| name.is_empty() || is(token, name))
+            };
+            names.iter().enumerate().all(fits)
+        };
+        let dropped: &[_] = if has(&["operator", "(", "pg_catalog", ".", "", ")"]) {
+            &[0, 1, 5]
+        } else if has(&["pg_catalog", ".", ""]) || has(&["information_schema", ".", "", "("]) {
+            &[0, 1]
+        } else {
+            &[]
+        };
+        dropped.iter().for_each(|index| is_kept[start + index] = false);
+    }
+    let mut is_kept = is_kept.into_iter();
+    tokens.retain(|_| is_kept.next() == Some(true));
+    tokens
 }
 
 impl Parser<'_> {
@@ -150,7 +199,7 @@ impl Parser<'_> {
     /// Returns an error at a location, including the start of the statement's text.
     pub(super) fn error_at(&self, location: Location, message: &str) -> Error {
         const QUOTED_BYTES_MAX: usize = 1000;
-        let Location { line, column } = location;
+        let Location { line, column, .. } = location;
         let statement = self.statement_text();
         let quoted = &statement[..statement.floor_char_boundary(QUOTED_BYTES_MAX)];
         let ellipsis = if quoted.len() < statement.len() { " …" } else { "" };
@@ -165,7 +214,7 @@ impl Parser<'_> {
     /// Returns an error for an unexpected token at the current position.
     pub(super) fn unexpected(&self) -> Error {
         let token = self.peek();
-        let Location { line, column } = token.location;
+        let Location { line, column, .. } = token.location;
         let message = match token.kind {
             TokenKind::End => "Syntax Error\nThe statement ends too early".to_owned(),
             _ => format!(
@@ -187,11 +236,30 @@ impl Parser<'_> {
 
     /// Parses an identifier, which is either quoted or not a reserved word.
     pub(super) fn identifier(&mut self) -> Result<String> {
-        self.names.push(self.position);
-        self.term()
+        let written = self.written_name(0);
+        self.term().map(|name| written.unwrap_or(name))
     }
 
-    /// Like [`identifier`](Self::identifier), for a function, a type, a unit or a property.
+    /// Returns the lowercase form of a word in PostgreSQL's language.
+    pub(super) fn written_name(&self, lookahead: usize) -> Option<String> {
+        let token = self.peek_nth(lookahead);
+        (!self.is_ksqldb && matches!(token.kind, TokenKind::Word(_)))
+            .then(|| token.text.to_lowercase())
+    }
+
+    /// Returns the location of the name that comes next.
+    pub(super) fn name_location(&self) -> Location {
+        let is_folded = !self.is_ksqldb && matches!(self.peek().kind, TokenKind::Word(_));
+        Location { is_folded, ..self.peek().location }
+    }
+
+    /// Returns a name in the case of the statement's language.
+    pub(super) fn folded(&self, name: &str) -> String {
+        if self.is_ksqldb { name.to_uppercase() } else { name.to_lowercase() }
+    }
+
+    /// Like [`identifier`](Self::identifier), for a function, a type, a unit or a property, which
+    /// fold to uppercase in both languages.
     pub(super) fn term(&mut self) -> Result<String> {
         match &self.peek().kind {
             TokenKind::Word(word) if RESERVED.contains(&&word[..]) => Err(self.error_at(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_java::decimal::Decimal;
 
+use super::label::type_label;
 use super::syntax::{
     Arithmetic, CONCATENATION, Expr, FromSource, Location, Query, SLICE, SelectItem, Subquery,
     SubqueryKind, TYPE_LIMIT, is_operator,
@@ -18,11 +19,42 @@ use crate::{numeric, time};
 /// the same name, which only its protocol provides.
 const OBJECT_TYPES: [&str; 3] = ["REGCLASS", "REGNAMESPACE", "REGTYPE"];
 
-/// The types, other than those of times, whose name can precede a string literal.
-const LITERAL_TYPES: [&str; 19] = [
-    "BIGINT", "BOOL", "BOOLEAN", "BYTEA", "DECIMAL", "FLOAT", "FLOAT8", "INT", "INT2", "INT4",
-    "INT8", "INTEGER", "JSON", "JSONB", "NUMERIC", "SMALLINT", "TEXT", "UUID", "VARCHAR",
+/// The first words of the types whose name can precede a string literal.
+const LITERAL_TYPES: [&str; 31] = [
+    "BIGINT",
+    "BOOL",
+    "BOOLEAN",
+    "BPCHAR",
+    "BYTEA",
+    "CHAR",
+    "CHARACTER",
+    "DATE",
+    "DECIMAL",
+    "DOUBLE",
+    "FLOAT",
+    "FLOAT4",
+    "FLOAT8",
+    "INT",
+    "INT2",
+    "INT4",
+    "INT8",
+    "INTEGER",
+    "INTERVAL",
+    "JSON",
+    "JSONB",
+    "NAME",
+    "NUMERIC",
+    "REAL",
+    "SMALLINT",
+    "TEXT",
+    "TIME",
+    "TIMESTAMP",
+    "TIMESTAMPTZ",
+    "UUID",
+    "VARCHAR",
 ];
+/// The collations that compare strings by code point.
+const COLLATIONS: [&str; 3] = ["default", "C", "POSIX"];
 
 impl Parser<'_> {
     /// Parses an expression.
@@ -59,11 +91,15 @@ impl Parser<'_> {
         let mut left = self.sum()?;
         loop {
             left = match self.peek().kind {
+                // In ksqlDB's language, the operator has the precedence of `+`.
+                TokenKind::Symbol("||") if self.is_ksqldb => {
+                    self.next();
+                    let concatenation = Expr::call("CONCAT", [left, self.operand(Self::product)?]);
+                    self.terms(concatenation)?
+                }
                 TokenKind::Symbol("||") => {
                     self.next();
-                    let name = if self.is_ksqldb { "CONCAT" } else { CONCATENATION };
-                    let concatenation = Expr::call(name, [left, self.operand(Self::product)?]);
-                    self.terms(concatenation, !self.is_ksqldb)?
+                    Expr::call(CONCATENATION, [left, self.operand(Self::sum)?])
                 }
                 TokenKind::Symbol(symbol) if is_operator(symbol) && !self.is_next(&["->", "*"]) => {
                     self.next();
@@ -76,12 +112,11 @@ impl Parser<'_> {
 
     fn sum(&mut self) -> Result<Expr> {
         let first = self.product()?;
-        self.terms(first, false)
+        self.terms(first)
     }
 
-    /// Parses the terms that are added to `left` or subtracted from it. See
-    /// [`Expr::with_concatenation_last`] for the marks.
-    fn terms(&mut self, mut left: Expr, marks_left: bool) -> Result<Expr> {
+    /// Parses the terms that are added to `left` or subtracted from it.
+    fn terms(&mut self, mut left: Expr) -> Result<Expr> {
         loop {
             let operator = match self.peek().kind {
                 TokenKind::Symbol("+") => Arithmetic::Add,
@@ -89,10 +124,6 @@ impl Parser<'_> {
                 _ => return Ok(left),
             };
             self.next();
-            if marks_left {
-                self.increase_height()?;
-                left = Expr::Plus(Box::new(left));
-            }
             left =
                 Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::product)?));
         }
@@ -113,11 +144,26 @@ impl Parser<'_> {
     }
 
     fn power(&mut self) -> Result<Expr> {
-        let mut left = self.unary()?;
+        let mut left = self.zoned()?;
         while self.eat_symbol("^") {
-            left = Expr::call("POWER", [left, self.operand(Self::unary)?]);
+            left = Expr::call("POWER", [left, self.operand(Self::zoned)?]);
         }
         Ok(left)
+    }
+
+    fn zoned(&mut self) -> Result<Expr> {
+        let start = self.position;
+        let mut time = self.unary()?;
+        while self.is_next(&["AT", "TIME", "ZONE"]) {
+            if self.is_ksqldb {
+                let hint = "Use CONVERT_TZ, or the time zone argument of DATE_TRUNC.";
+                return Err(self.unsupported(self.peek().location, "AT TIME ZONE", hint));
+            }
+            self.position += 3;
+            time = Expr::call("TIMEZONE", [self.operand(Self::unary)?, time]);
+            self.set_label(start, "timezone");
+        }
+        Ok(time)
     }
 
     fn unary(&mut self) -> Result<Expr> {
@@ -127,39 +173,71 @@ impl Parser<'_> {
                 TokenKind::Integer | TokenKind::Decimal | TokenKind::Float
             );
             self.next();
-            if is_number {
+            // In PostgreSQL's language, a cast applies before the sign.
+            if is_number && (self.is_ksqldb || !self.is_symbol(1, "::")) {
+                let start = self.position;
                 let number = self.number(true)?;
-                return self.suffixes(number);
+                return self.suffixes(number, start);
             }
             return self.nested(|parser| Ok(Expr::Negate(Box::new(parser.unary()?))));
         }
         if self.eat_symbol("+") {
             return self.nested(|parser| Ok(Expr::Plus(Box::new(parser.unary()?))));
         }
+        let start = self.position;
         let primary = self.primary()?;
-        self.suffixes(primary)
+        self.label_primary(start, &primary);
+        self.suffixes(primary, start)
     }
 
-    fn suffixes(&mut self, mut inner: Expr) -> Result<Expr> {
+    /// Parses what follows an operand, whose first token is `start`.
+    fn suffixes(&mut self, mut inner: Expr, start: usize) -> Result<Expr> {
         loop {
-            if self.eat_symbol("[") {
+            let operand = start..self.position;
+            if self.is_symbol(0, "[") {
+                let label = self.label.clone();
+                self.next();
                 inner = self.subscript(inner)?;
-            } else if self.eat_symbol("::") {
+                self.label = label;
+                self.extend_label(start, operand);
+            } else if self.is_symbol(0, "::") {
+                let inherited = self.strong_label_from(start);
+                self.next();
                 self.increase_height()?;
-                inner = self.cast(inner)?;
+                let (cast, own) = self.cast(inner)?;
+                self.set_label_or(start, inherited, &own);
+                inner = cast;
             } else if self.is_symbol(0, "->") && self.is_field_next()
                 || self.is_symbol(0, ".") && self.is_identifier(1)
             {
                 self.next();
                 self.increase_height()?;
-                inner = Expr::Field(Box::new(inner), self.identifier()?);
-            } else if self.is_next(&["AT", "TIME", "ZONE"]) {
-                let hint = "Use CONVERT_TZ, or the time zone argument of DATE_TRUNC.";
-                return Err(self.unsupported(self.peek().location, "AT TIME ZONE", hint));
+                let name = self.identifier()?;
+                self.set_label(start, &name);
+                inner = Expr::Field(Box::new(inner), name);
+            } else if self.collation()? {
+                self.extend_label(start, operand);
             } else {
                 return Ok(inner);
             }
         }
+    }
+
+    /// Consumes `COLLATE name`, which has no effect, if it comes next.
+    pub(super) fn collation(&mut self) -> Result<bool> {
+        if self.is_ksqldb || !self.is_keyword(0, "COLLATE") || !self.is_identifier(1) {
+            return Ok(false);
+        }
+        let location = self.next().location;
+        let name = self.identifier()?;
+        if COLLATIONS.contains(&&name[..]) {
+            return Ok(true);
+        }
+        Err(self.unsupported(
+            location,
+            &format!("The collation {name}"),
+            "Strings compare by code point.",
+        ))
     }
 
     /// Returns true if the next `->` reads a struct's field, and is not JSON's operator.
@@ -187,8 +265,9 @@ impl Parser<'_> {
         Ok(parsed)
     }
 
-    /// Parses the type of a cast, which can be one that a column cannot have.
-    fn cast(&mut self, value: Expr) -> Result<Expr> {
+    /// Parses the type of a cast, which can be one that a column cannot have. Also returns the
+    /// type's name as a label.
+    fn cast(&mut self, value: Expr) -> Result<(Expr, String)> {
         let is_builtin =
             |parser: &Self, word| parser.is_keyword(0, word) && !parser.types.contains_key(word);
         if ["DECIMAL", "NUMERIC"].into_iter().any(|word| is_builtin(self, word))
@@ -196,46 +275,79 @@ impl Parser<'_> {
             && !self.is_symbol(1, "[")
         {
             self.next();
-            return Ok(Expr::call("NUMERIC", [value]));
+            return Ok((Expr::call("NUMERIC", [value]), "numeric".to_owned()));
         }
         if let Some(name) = OBJECT_TYPES.into_iter().find(|name| is_builtin(self, name)) {
             self.next();
-            return Ok(Expr::call(name, [value]));
+            return Ok((Expr::call(name, [value]), name.to_lowercase()));
         }
-        let is_padded = (is_builtin(self, "CHAR") || is_builtin(self, "CHARACTER"))
-            && !self.is_keyword(1, "VARYING");
-        if is_padded {
+        let is_varying = self.is_keyword(1, "VARYING");
+        let is_padded = (is_builtin(self, "CHAR") || is_builtin(self, "CHARACTER")) && !is_varying;
+        if is_padded && self.is_ksqldb {
             refuse!(
                 FeatureNotSupported,
                 "A cast to CHAR is not supported. Cast to TEXT, and use RPAD to set a length."
             );
         }
         let limit = self.type_limit().filter(|_| !self.is_ksqldb);
+        let first = self.peek().clone();
         let kind = self.sql_type()?;
-        if value == Expr::Array(Vec::new()) && matches!(kind, SqlType::Array(_)) {
-            return Ok(Expr::constant(Datum::array([]), &kind));
-        }
-        let limit = limit.filter(|_| !kind.is_nested()).map(Datum::Integer);
-        let cast = Expr::Cast(Box::new(value), kind);
-        Ok(match limit {
-            Some(limit) => Expr::call(TYPE_LIMIT, [cast, Expr::Literal(limit)]),
-            None => cast,
-        })
+        let label = type_label(first.text.trim_matches('"'), is_varying, &kind);
+        let cast = match limit.map(|limit| Datum::Integer(limit.try_into().unwrap_or(i32::MAX))) {
+            _ if value == Expr::Array(Vec::new()) && matches!(kind, SqlType::Array(_)) => {
+                Expr::constant(Datum::array([]), &kind)
+            }
+            Some(_) if kind.is_nested() => {
+                let construct = "A cast to an array with a length or a precision";
+                return Err(self.unsupported(first.location, construct, "Remove it."));
+            }
+            Some(limit) => {
+                Expr::call(TYPE_LIMIT, [Expr::Cast(Box::new(value), kind), Expr::Literal(limit)])
+            }
+            None => Expr::Cast(Box::new(value), kind),
+        };
+        Ok((cast, label))
     }
 
-    /// Returns the argument of [`TYPE_LIMIT`] for the type that comes next, if it has one.
-    fn type_limit(&self) -> Option<i32> {
-        let TokenKind::Word(name) = &self.peek().kind else { return None };
-        let start = 1 + usize::from(self.is_keyword(1, "VARYING"));
-        match &name[..] {
-            "INT2" | "SMALLINT" if !self.types.contains_key(name) => Some(i16::MAX.into()),
-            "CHAR" | "CHARACTER" | "TIMESTAMP" | "TIMESTAMPTZ" | "VARCHAR"
-                if self.is_symbol(start, "(") =>
-            {
-                self.peek_nth(start + 1).text.parse().ok()
-            }
-            _ => None,
+    /// Returns the lookahead of the string in a literal such as `NUMERIC(4, 2) '1.5'`.
+    fn typed_literal_text(&self, word: &str) -> Option<usize> {
+        if self.is_ksqldb || !LITERAL_TYPES.contains(&word) {
+            return None;
         }
+        let mut index =
+            1 + usize::from(self.is_keyword(1, "PRECISION") || self.is_keyword(1, "VARYING"));
+        if self.is_symbol(index, "(") && self.peek_nth(index + 1).kind == TokenKind::Integer {
+            index = self.after_parentheses(index);
+        }
+        if self.is_keyword(index + 1, "TIME") && self.is_keyword(index + 2, "ZONE") {
+            index += 3;
+        }
+        matches!(self.peek_nth(index).kind, TokenKind::Text(_)).then_some(index)
+    }
+
+    /// Parses a function that SQL calls without parentheses, if one comes next.
+    fn bare_function(&mut self, word: &str) -> Result<Option<Expr>> {
+        let function = match word {
+            _ if self.is_ksqldb => return Ok(None),
+            "CURRENT_TIME" => {
+                let hint = "Its type is TIME WITH TIME ZONE. Use LOCALTIME or NOW().";
+                return Err(self.unsupported(self.peek().location, word, hint));
+            }
+            "CURRENT_TIMESTAMP" => "NOW",
+            "CURRENT_ROLE" => "CURRENT_USER",
+            "CURRENT_CATALOG" | "CURRENT_DATE" | "CURRENT_SCHEMA" | "CURRENT_USER"
+            | "LOCALTIME" | "LOCALTIMESTAMP" | "SESSION_USER" => word,
+            _ => return Ok(None),
+        };
+        self.next();
+        let mut call = Expr::call(function, []);
+        if self.eat_symbol("(") {
+            if !self.is_symbol(0, ")") {
+                call = Expr::call(TYPE_LIMIT, [call, self.number(false)?]);
+            }
+            self.expect_symbol(")")?;
+        }
+        Ok(Some(call))
     }
 
     /// Parses the subquery of `ARRAY(query)`, as an aggregate of its rows.
@@ -255,7 +367,7 @@ impl Parser<'_> {
         let token = self.next();
         let text = if is_negative { format!("-{}", token.text) } else { token.text };
         let too_large = |_| {
-            let Location { line, column } = token.location;
+            let Location { line, column, .. } = token.location;
             Error::parse(format!("Line: {line}, Col: {column}: Invalid numeric literal: {text}"))
         };
         let value = match token.kind {
@@ -270,10 +382,13 @@ impl Parser<'_> {
             TokenKind::Decimal => {
                 Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?)
             }
+            _ if !self.is_ksqldb => {
+                Datum::Decimal(numeric::parse(&text).ok_or_else(|| too_large(()))?)
+            }
             _ => {
                 let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
                 Datum::Double(number.ok_or_else(|| {
-                    let Location { line, column } = token.location;
+                    let Location { line, column, .. } = token.location;
                     Error::parse(format!(
                         "Line: {line}, Col: {column}: Number overflows DOUBLE: {text}"
                     ))
@@ -299,18 +414,20 @@ impl Parser<'_> {
                 if self.is_parenthesized_query(0) {
                     return self.subquery(SubqueryKind::Scalar, None, token.location);
                 }
+                let first_token = self.position;
                 let start = self.expanded_position();
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
                     self.reject_row_in_subquery(token.location)?;
-                    return self.row_comparison(inner, start);
+                    return self.row_comparison(inner, first_token, start);
                 }
                 self.expect_symbol(")")?;
                 Ok(inner)
             }
             TokenKind::Word(_) if self.is_interval_next() => {
-                Ok(Expr::Interval(self.interval()?, token.location))
+                let location = self.name_location();
+                Ok(Expr::Interval(self.interval()?, location))
             }
             TokenKind::Word(_) if self.is_next(&["EXISTS", "("]) => {
                 self.next();
@@ -331,6 +448,10 @@ impl Parser<'_> {
     /// Parses an expression that starts with a keyword or an identifier.
     fn word(&mut self, word: &str) -> Result<Expr> {
         self.reject_unsupported_expression()?;
+        if let Some(call) = self.bare_function(word)? {
+            return Ok(call);
+        }
+        let start = self.position;
         let literal = |parser: &mut Self, value| {
             parser.next();
             Ok(Expr::Literal(value))
@@ -344,9 +465,19 @@ impl Parser<'_> {
                 self.next();
                 self.expect_symbol("(")?;
                 let inner = self.expression()?;
+                let inherited = self.strong_label_from(start + 2);
                 self.expect_keyword("AS")?;
-                let cast = self.cast(inner)?;
+                let (cast, own) = self.cast(inner)?;
                 self.expect_symbol(")")?;
+                self.set_label_or(start, inherited, &own);
+                Ok(cast)
+            }
+            _ if let Some(index) = self.typed_literal_text(word)
+                && let TokenKind::Text(text) = &self.peek_nth(index).kind =>
+            {
+                let (cast, own) = self.cast(Expr::Literal(Datum::string(text)))?;
+                self.string_literal()?;
+                self.set_label_or(start, None, &own);
                 Ok(cast)
             }
             "DATE" | "TIME" | "TIMESTAMP" | "TIMESTAMPTZ"
@@ -368,20 +499,9 @@ impl Parser<'_> {
                     .with_state(SqlState::InvalidDatetimeFormat)
                 })
             }
-            _ if LITERAL_TYPES.contains(&word)
-                && let TokenKind::Text(text) = &self.peek_nth(1).kind =>
-            {
-                let value = Expr::Literal(Datum::string(text));
-                let cast = self.cast(value)?;
-                self.next();
-                Ok(cast)
-            }
             "ARRAY" if self.is_symbol(1, "[") => {
-                self.position += 2;
-                let items =
-                    if self.is_symbol(0, "]") { Vec::new() } else { self.list(Self::expression)? };
-                self.expect_symbol("]")?;
-                Ok(Expr::Array(items))
+                self.next();
+                self.array()
             }
             "MAP" if self.is_symbol(1, "(") => {
                 self.position += 2;
@@ -418,7 +538,19 @@ impl Parser<'_> {
         matches!(self.peek_nth(length).kind, TokenKind::Text(_)).then_some(length)
     }
 
+    /// Parses `[…]`, whose elements can be further brackets.
+    fn array(&mut self) -> Result<Expr> {
+        self.expect_symbol("[")?;
+        let element = |parser: &mut Self| {
+            if parser.is_symbol(0, "[") { parser.nested(Self::array) } else { parser.expression() }
+        };
+        let items = if self.is_symbol(0, "]") { Vec::new() } else { self.list(element)? };
+        self.expect_symbol("]")?;
+        Ok(Expr::Array(items))
+    }
+
     fn case(&mut self) -> Result<Expr> {
+        let start = self.position;
         self.next();
         let operand =
             if self.is_keyword(0, "WHEN") { None } else { Some(Box::new(self.expression()?)) };
@@ -428,9 +560,12 @@ impl Parser<'_> {
             self.expect_keyword("THEN")?;
             whens.push((when, self.expression()?));
         }
+        let default_start = self.position + 1;
         let otherwise =
             if self.eat_keyword("ELSE") { Some(Box::new(self.expression()?)) } else { None };
+        let inherited = self.strong_label_from(default_start);
         self.expect_keyword("END")?;
+        self.set_label_or(start, inherited, "case");
         if whens.is_empty() {
             return Err(self.unexpected());
         }
@@ -446,7 +581,10 @@ impl Parser<'_> {
         {
             return Ok(lambda);
         }
-        let location = self.peek().location;
+        let mut location = self.name_location();
+        if !self.is_ksqldb && (self.is_symbol(3, ".") || self.is_symbol(3, "(")) {
+            self.eat_schema();
+        }
         // Some reserved words are allowed as function names.
         let is_call = self.is_symbol(1, "(");
         let name = match &self.peek().kind {
@@ -467,6 +605,7 @@ impl Parser<'_> {
         if self.is_symbol(0, ".") && self.is_identifier(1) && !self.lambda_variables.contains(&name)
         {
             self.next();
+            location.is_folded = self.name_location().is_folded;
             return Ok(Expr::Column(Some(name), self.identifier()?, location));
         }
         if self.lambda_variables.contains(&name) {
@@ -483,7 +622,9 @@ impl Parser<'_> {
         lookahead += usize::from(has_brackets);
         loop {
             match &self.peek_nth(lookahead).kind {
-                TokenKind::Word(name) | TokenKind::Quoted(name) => names.push(name.clone()),
+                TokenKind::Word(name) | TokenKind::Quoted(name) => {
+                    names.push(self.written_name(lookahead).unwrap_or_else(|| name.clone()));
+                }
                 _ => return Ok(None),
             }
             lookahead += 1;

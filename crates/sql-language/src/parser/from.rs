@@ -1,9 +1,10 @@
 //! Parses the `FROM` clause: sources and joins.
 
-use super::syntax::{Expr, FromBody, FromSource, JoinClause, JoinForm, JoinType, Within};
+use super::syntax::{ELEMENTS, Expr, FromBody, FromSource, JoinClause, JoinForm, JoinType, Within};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
+use crate::functions::set_columns;
 
 /// An alias without `AS` that is the word `CROSS` or `NATURAL`. As in ksqlDB, it is an alias if
 /// the next join has an `ON` clause, and otherwise it starts that join.
@@ -113,19 +114,27 @@ impl Parser<'_> {
             (function.input.alias.clone(), FromBody::Windows(Box::new(function)))
         } else if self.is_next(&["UNNEST", "("]) {
             self.next();
-            let arrays = self.parenthesized_list()?;
-            ("UNNEST".to_owned(), self.unnest(arrays))
-        } else if self.is_next(&["GENERATE_SERIES", "("]) {
-            let name = self.identifier()?;
-            let series = Expr::call("ARRAY_SERIES", self.parenthesized_list()?);
-            (name, self.unnest(vec![series]))
+            let mut arrays = self.parenthesized_list()?;
+            if !self.is_ksqldb {
+                arrays = arrays.into_iter().map(|array| Expr::call(ELEMENTS, [array])).collect();
+            }
+            (self.folded("UNNEST"), self.unnest(arrays))
         } else if let TokenKind::Word(name) = self.peek().kind.clone()
-            && is_set_function(&name)
             && self.is_symbol(1, "(")
+            && (!self.is_ksqldb || name == "GENERATE_SERIES")
         {
-            self.next();
-            let call = Expr::call(&name, self.parenthesized_list()?);
-            (name, self.unnest(vec![call]))
+            self.position += 2;
+            let mut arguments = Vec::new();
+            if !self.is_symbol(0, ")") {
+                arguments = self.list(Self::expression)?;
+            }
+            self.expect_symbol(")")?;
+            let array = match array_function(&name) {
+                Some(function) => Expr::call(function, arguments),
+                None if is_set_function(&name) => Expr::call(&name, arguments),
+                None => Expr::Array(vec![Expr::call(&name, arguments)]),
+            };
+            (self.folded(&name), self.unnest(vec![array]))
         } else if self.is_symbol(0, "(") && !self.is_parenthesized_query(0) {
             self.next();
             let (first, joins) = self.nested(Self::joined_sources)?;
@@ -148,15 +157,18 @@ impl Parser<'_> {
             return Ok(source);
         }
         source.body = FromBody::Named;
-        source.alias = self.identifier()?;
-        source.name.clone_from(&source.alias);
-        // The name of a topic can contain dots.
-        while self.is_symbol(0, ".") && self.is_identifier(1) {
-            self.next();
-            source.alias = self.identifier()?;
-            source.name.push('.');
-            source.name.push_str(&source.alias);
+        let respelled = self.respelled.len();
+        source.name = self.relation()?;
+        if self.respelled.len() > respelled {
+            // The stored text has this name in quotes, and must mean the same.
+            source.alias = source.name.clone();
+            source.location.is_folded = false;
+            return Ok(source);
         }
+        // The alias is the last part of the name, as it was written.
+        self.position -= 1;
+        source.location.is_folded = self.name_location().is_folded;
+        source.alias = self.identifier()?;
         Ok(source)
     }
 
@@ -201,10 +213,19 @@ impl Parser<'_> {
     }
 }
 
-/// Returns true for the names of the functions that can be a source, other than `UNNEST` and
-/// `GENERATE_SERIES`. The planner knows which of them exist.
+/// Returns the function whose array has the rows of a function that returns a set.
+pub(super) fn array_function(name: &str) -> Option<&'static str> {
+    match name {
+        "GENERATE_SERIES" => Some("ARRAY_SERIES"),
+        "REGEXP_SPLIT_TO_TABLE" => Some("REGEXP_SPLIT_TO_ARRAY"),
+        "STRING_TO_TABLE" => Some("STRING_TO_ARRAY"),
+        _ => None,
+    }
+}
+
+/// Returns true for the JSON functions that return a set.
 pub(super) fn is_set_function(name: &str) -> bool {
-    ["JSON_", "JSONB_"].iter().any(|prefix| name.starts_with(prefix))
+    set_columns(name).is_some()
 }
 
 /// Returns a source with its joins as one source.

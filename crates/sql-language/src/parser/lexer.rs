@@ -39,10 +39,10 @@ pub struct Token {
 }
 
 /// A symbol precedes the shorter ones that it starts with.
-const SYMBOLS: [&str; 43] = [
-    "->>", "#>>", "#>", "#-", "@>", "<@", "?|", "?&", "&&", "!~*", "!~", "~*", "~", "^", "::",
-    ":=", "->", "=>", "<>", "!=", "<=", ">=", "||", "(", ")", "[", "]", "{", "}", ",", ".", ";",
-    "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
+const SYMBOLS: [&str; 47] = [
+    "!~~*", "!~~", "~~*", "~~", "->>", "#>>", "#>", "#-", "@>", "<@", "?|", "?&", "&&", "!~*",
+    "!~", "~*", "~", "^", "::", ":=", "->", "=>", "<>", "!=", "<=", ">=", "||", "(", ")", "[", "]",
+    "{", "}", ",", ".", ";", "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
 ];
 
 /// Splits the input into tokens, the last of which is [`TokenKind::End`].
@@ -82,7 +82,7 @@ impl Lexer<'_> {
     }
 
     fn location(&self) -> Location {
-        Location { line: self.line, column: self.column }
+        Location { line: self.line, column: self.column, is_folded: false }
     }
 
     /// Advances by `bytes` and updates the line and column.
@@ -115,7 +115,7 @@ impl Lexer<'_> {
     }
 
     fn unterminated_error(&self, what: &str) -> Error {
-        let Location { line, column } = self.location();
+        let Location { line, column, .. } = self.location();
         Error::parse(format!("line {line}:{column}: Syntax Error\nThe {what} is not terminated"))
     }
 
@@ -127,7 +127,7 @@ impl Lexer<'_> {
             None => TokenKind::End,
             Some(_) if starts_string(rest) => {
                 let (content, length) = read_string(rest).ok_or_else(|| {
-                    let Location { line, column } = location;
+                    let Location { line, column, .. } = location;
                     Error::parse(format!(
                         "line {line}:{column}: Syntax Error\nThe text is not terminated, or has \
                          an invalid escape sequence"
@@ -163,7 +163,7 @@ impl Lexer<'_> {
             Some(first) => {
                 let symbol =
                     SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)).ok_or_else(|| {
-                        let Location { line, column } = location;
+                        let Location { line, column, .. } = location;
                         Error::parse(format!(
                             "line {line}:{column}: Syntax Error\nUnexpected character '{first}'"
                         ))

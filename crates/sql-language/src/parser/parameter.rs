@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 use super::syntax::Expr;
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
-use crate::error::{Result, SqlState};
+use crate::error::{Error, Result, SqlState};
+use crate::expression::cast::convert;
 use crate::types::SqlType;
 
 /// A parameter of a prepared statement.
@@ -44,22 +45,20 @@ impl Placeholder {
 impl Expr {
     /// Creates a constant of the given type. A decimal keeps its own precision and scale.
     pub fn constant(value: Datum, kind: &SqlType) -> Self {
-        if value.is_null() || kind.is_nested() || *kind == SqlType::Double {
+        if value.is_null() || kind.is_nested() || *kind == SqlType::Smallint {
             Self::Cast(Box::new(Self::Literal(value)), kind.clone())
         } else {
             Self::Literal(value)
         }
     }
 
-    /// Returns the value of a [constant](Self::constant) whose literal alone would have no type,
-    /// or could be read as a decimal.
+    /// Returns the value of a [constant](Self::constant) whose literal alone would have no type.
     pub fn as_typed_constant(&self) -> Option<&Datum> {
-        let Self::Cast(inner, kind) = self else { return None };
+        let Self::Cast(inner, _) = self else { return None };
         match &**inner {
             Self::Literal(value @ (Datum::Array(_) | Datum::Map(_) | Datum::Struct(_))) => {
                 Some(value)
             }
-            Self::Literal(value @ Datum::Double(_)) if *kind == SqlType::Double => Some(value),
             _ => None,
         }
     }
@@ -73,7 +72,15 @@ impl Parser<'_> {
             TokenKind::Parameter(number) => number.checked_sub(1),
             _ => None,
         };
-        match parameter.and_then(|index| self.parameters.get(index)) {
+        match parameter.and_then(|index| self.context.parameters.get(index)) {
+            Some(Parameter::Bound(kind, value))
+                if self.is_ksqldb
+                    && (kind.has_microseconds()
+                        || matches!(kind, SqlType::Real | SqlType::Char(_))) =>
+            {
+                let kind = kind.for_ksqldb_clients();
+                Ok(Expr::constant(convert(value, &kind).map_err(Error::new)?, &kind))
+            }
             Some(Parameter::Bound(kind, value)) => Ok(Expr::constant(value.clone(), kind)),
             Some(Parameter::Untyped(placeholder)) => Ok(Expr::Placeholder(placeholder.clone())),
             None => {
@@ -94,6 +101,10 @@ impl Parser<'_> {
         if self.eat_symbol("::") {
             self.sql_type()?;
         }
+        let parameter = match parameter {
+            Expr::Cast(value, SqlType::Smallint) if *value != Expr::Literal(Datum::Null) => *value,
+            other => other,
+        };
         let count = match parameter {
             Expr::Placeholder(placeholder) => {
                 placeholder.infer(&SqlType::Bigint);

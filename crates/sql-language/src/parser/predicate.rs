@@ -23,6 +23,22 @@ impl Parser<'_> {
                         .extend(symbol.ends_with('*').then(|| Expr::Literal(Datum::string("i"))));
                     negated_if(symbol.starts_with('!'), Expr::call("REGEXP_LIKE", arguments))
                 }
+                TokenKind::Symbol(symbol @ ("~~" | "~~*" | "!~~" | "!~~*")) => {
+                    self.next();
+                    let pattern = self.operand(Self::value_expression)?;
+                    negated_if(
+                        symbol.starts_with('!'),
+                        like(left, pattern, None, symbol.ends_with('*')),
+                    )
+                }
+                TokenKind::Word(ref word) if !self.is_ksqldb && word == "ISNULL" => {
+                    self.next();
+                    self.increase_height().map(|()| Expr::IsNull(Box::new(left)))?
+                }
+                TokenKind::Word(ref word) if !self.is_ksqldb && word == "NOTNULL" => {
+                    self.next();
+                    self.increase_height().map(|()| Expr::IsNotNull(Box::new(left)))?
+                }
                 _ if self.is_word_predicate_next() => {
                     let parsed = self.word_predicate(left)?;
                     self.increase_height()?;
@@ -103,13 +119,7 @@ impl Parser<'_> {
             self.next();
             let pattern = self.value_expression()?;
             let escape = if self.eat_keyword("ESCAPE") { Some(self.escape()?) } else { None };
-            if ignores_case {
-                let lowercase = |text| Box::new(Expr::call("LOWER", [text]));
-                let escape = escape.unwrap_or('\\').to_ascii_lowercase();
-                Expr::Like(lowercase(left), lowercase(pattern), Some(escape))
-            } else {
-                Expr::Like(Box::new(left), Box::new(pattern), escape)
-            }
+            like(left, pattern, escape, ignores_case)
         };
         Ok(negated_if(is_negated, parsed))
     }
@@ -144,6 +154,15 @@ impl Parser<'_> {
                 .error_at(location, &format!("ESCAPE must be a single character, but was {text}"))),
         }
     }
+}
+
+fn like(text: Expr, pattern: Expr, escape: Option<char>, ignores_case: bool) -> Expr {
+    if !ignores_case {
+        return Expr::Like(Box::new(text), Box::new(pattern), escape);
+    }
+    let lowercase = |text| Box::new(Expr::call("LOWER", [text]));
+    let escape = escape.unwrap_or('\\').to_ascii_lowercase();
+    Expr::Like(lowercase(text), lowercase(pattern), Some(escape))
 }
 
 fn negated_if(is_negated: bool, condition: Expr) -> Expr {

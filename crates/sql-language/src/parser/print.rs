@@ -3,14 +3,15 @@
 use std::fmt;
 
 use super::from::is_set_function;
-use super::is_plain_name;
+use super::lexer::scan;
 use super::query::unit_milliseconds;
 use super::syntax::{
-    ANY_OF, AggregateExpr, Arithmetic, Comparison, CreateAs, Emit, Expr, FrameBound, FrameDistance,
-    FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, OrderItem, Over, Query, SLICE,
-    SelectItem, SourceKind, Subquery, SubqueryKind, TYPE_LIMIT, WindowFrame, WindowFunction,
-    WindowKind, Within, is_operator,
+    ANY_OF, AggregateExpr, Arithmetic, Comparison, CreateAs, ELEMENTS, Emit, Expr, FrameBound,
+    FrameDistance, FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, OrderItem,
+    Over, Query, SLICE, SelectItem, SourceKind, Subquery, SubqueryKind, TYPE_LIMIT, UNNAMED,
+    WindowFrame, WindowFunction, WindowKind, Within, is_operator,
 };
+use super::{TokenKind, is_plain_name};
 use crate::datum::Datum;
 use crate::interval::Interval;
 use crate::stack::ensure_stack;
@@ -18,6 +19,26 @@ use crate::stack::ensure_stack;
 /// Returns an identifier, quoted with backticks if necessary.
 pub fn quoted(name: &str) -> String {
     if is_plain_name(name) { name.to_owned() } else { crate::types::quoted(name) }
+}
+
+/// Removes the backticks that a printed text in PostgreSQL's language does not need.
+pub fn without_needless_quotes(text: String) -> String {
+    if !text.contains('`') {
+        return text;
+    }
+    let mut plain = String::with_capacity(text.len());
+    let mut start = 0;
+    for token in scan(&text) {
+        if let TokenKind::Quoted(name) = &token.kind
+            && !name.contains(char::is_uppercase)
+            && is_plain_name(&name.to_uppercase())
+        {
+            plain += &text[start..token.bytes.0];
+            plain += name;
+            start = token.bytes.1;
+        }
+    }
+    plain + &text[start..]
 }
 
 fn list<T: fmt::Display>(items: &[T]) -> String {
@@ -115,14 +136,23 @@ impl Expr {
                     Self::Literal(Datum::string(value.to_string()))
                 )
             }
-            Self::Literal(value @ (Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_))) => {
+            Self::Literal(
+                value @ (Datum::Date(_)
+                | Datum::Time(_)
+                | Datum::Timestamp(_)
+                | Datum::LocalTime(_)
+                | Datum::LocalTimestamp(_)
+                | Datum::Timestamptz(_)),
+            ) => {
                 write!(f, "'{value}'")
             }
             Self::Literal(Datum::Null) => f.write_str("null"),
             Self::Literal(value) => write!(f, "{value}"),
             Self::Placeholder(_) => f.write_str("?"),
             Self::Column(Some(source), name, _) => write!(f, "{}.{}", quoted(source), quoted(name)),
-            Self::Column(None, name, _) if name == "*" => f.write_str(name),
+            Self::Column(None, name, location) if name == "*" || location.is_folded => {
+                f.write_str(name)
+            }
             Self::Column(None, name, _) => f.write_str(&quoted(name)),
             Self::Variable(name) | Self::Unit(name) => f.write_str(name),
             Self::Field(inner, name) => write!(f, "{inner}->{}", quoted(name)),
@@ -133,7 +163,9 @@ impl Expr {
             Self::Call(name, operands) if is_operator(name) && operands.len() == 2 => {
                 write!(f, "({} {name} {})", operands[0], operands[1])
             }
-            Self::Call(name, parts) if name == TYPE_LIMIT => write!(f, "{}", parts[0]),
+            Self::Call(name, parts) if name == TYPE_LIMIT || name == ELEMENTS => {
+                write!(f, "{}", parts[0])
+            }
             Self::Call(name, parts)
                 if name == ANY_OF
                     && let [value, array, Self::Literal(operator)] = &parts[..] =>
@@ -152,7 +184,6 @@ impl Expr {
             Self::Lambda(names, body) if names.len() == 1 => write!(f, "{} => {body}", names[0]),
             Self::Lambda(names, body) => write!(f, "({}) => {body}", names.join(", ")),
             Self::Negate(inner) => write!(f, "-{inner}"),
-            Self::Plus(inner) if inner.is_marked_operand() => write!(f, "{inner}"),
             Self::Plus(inner) => write!(f, "+{inner}"),
             Self::Arithmetic(operator, left, right) => write!(f, "({left} {operator} {right})"),
             Self::Compare(operator, left, right) => write!(f, "({left} {operator} {right})"),
@@ -284,8 +315,10 @@ impl fmt::Display for WindowFunction {
 impl fmt::Display for SelectItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Expression(value, Some(alias)) => write!(f, "{value} {}", quoted(alias)),
-            Self::Expression(value, None) => write!(f, "{value}"),
+            Self::Expression(value, Some(alias)) if alias != UNNAMED => {
+                write!(f, "{value} {}", quoted(alias))
+            }
+            Self::Expression(value, _) => write!(f, "{value}"),
             Self::Star(Some(source), _) => write!(f, "{}.*", quoted(source)),
             Self::Star(None, _) => f.write_str("*"),
             Self::Fields(value) => write!(f, "{value}->*"),

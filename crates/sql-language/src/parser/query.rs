@@ -1,6 +1,6 @@
 //! Parses a single `SELECT`.
 
-use super::syntax::{Expr, FromSource, Query, SelectItem, WindowClause, WindowKind};
+use super::syntax::{Expr, FromSource, Query, SelectItem, UNNAMED, WindowClause, WindowKind};
 use super::{Parser, TokenKind};
 use crate::error::{Error, Result};
 
@@ -61,6 +61,9 @@ impl Parser<'_> {
         if !self.is_keyword(0, "ALL") {
             return false;
         }
+        if !self.is_ksqldb {
+            return true;
+        }
         let ends_item = |index| {
             self.is_symbol(index, ",")
                 || self.is_keyword(index, "FROM")
@@ -99,7 +102,9 @@ impl Parser<'_> {
             self.position += 2;
             return Ok(SelectItem::Star(Some(source), location));
         }
+        let start = self.position;
         let expression = self.expression()?;
+        let label = self.label_from(start).unwrap_or(UNNAMED).to_owned();
         if self.is_symbol(0, "->") && self.is_symbol(1, "*") {
             self.position += 2;
             return Ok(SelectItem::Fields(expression));
@@ -107,18 +112,21 @@ impl Parser<'_> {
         // After `AS`, PostgreSQL accepts any word.
         let ends_item = [",", ")", ";"].iter().any(|symbol| self.is_symbol(2, symbol))
             || self.is_keyword(2, "FROM");
-        if let TokenKind::Word(word) = self.peek_nth(1).kind.clone()
+        if let Some(word) = self.written_name(1)
             && self.is_keyword(0, "AS")
-            && !self.is_identifier(1)
-            && ends_item
-            && !self.is_ksqldb
+            && (ends_item || self.ends_clause_at(2))
         {
             self.position += 2;
             return Ok(SelectItem::Expression(expression, Some(word)));
         }
-        let alias =
-            if self.eat_keyword("AS") || self.is_alias() { Some(self.identifier()?) } else { None };
-        Ok(SelectItem::Expression(expression, alias))
+        if self.eat_keyword("AS") || self.is_alias() {
+            return Ok(SelectItem::Expression(expression, Some(self.identifier()?)));
+        }
+        if self.is_ksqldb || matches!(expression, Expr::Column(..) | Expr::Field(..)) {
+            return Ok(SelectItem::Expression(expression, None));
+        }
+        self.reject_unit_as_alias()?;
+        Ok(SelectItem::Expression(expression, Some(label)))
     }
 
     /// Returns true if the next token is an alias without `AS`.

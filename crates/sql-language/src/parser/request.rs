@@ -178,21 +178,16 @@ impl Parser<'_> {
     pub(super) fn command(&mut self) -> Result<Command> {
         let first = self.position;
         let start = self.peek().bytes.0;
+        self.begin_statement();
         let Some(request) = self.request()? else {
             return self.statement().map(Command::Statement);
         };
-        let end = self.peek().bytes.0;
-        if !self.is_symbol(0, ";") {
-            return Err(match self.peek().kind {
-                TokenKind::End => self.expected_error("';'"),
-                _ => self.unexpected(),
-            });
-        }
+        self.check_end()?;
         let text = match &request {
             Request::CreateConnector { .. } => {
                 masked_connector_text(&self.tokens[first..self.position])
             }
-            _ => self.text[start..end].trim_end().to_owned(),
+            _ => self.exact_text(start),
         };
         self.next();
         Ok(Command::Request(request, text))
@@ -242,7 +237,7 @@ impl Parser<'_> {
     }
 
     fn query_id(&mut self) -> Result<Option<String>> {
-        if self.eat_keyword("ALL") { Ok(None) } else { self.identifier().map(Some) }
+        if self.eat_keyword("ALL") { Ok(None) } else { self.relation().map(Some) }
     }
 
     /// Parses a quoted or unquoted name, preserving its case.
@@ -316,13 +311,7 @@ impl Parser<'_> {
             self.next();
             return self.case_sensitive_name().map(Request::DescribeConnector);
         }
-        let mut name = self.identifier()?;
-        // The name of a topic can contain dots.
-        while self.is_symbol(0, ".") && self.is_identifier(1) {
-            self.next();
-            name.push('.');
-            name.push_str(&self.identifier()?);
-        }
+        let name = self.relation()?;
         Ok(Request::Describe { name, is_extended: self.eat_keyword("EXTENDED") })
     }
 

@@ -23,8 +23,13 @@ impl Parser<'_> {
     }
 
     /// Parses a comparison from the comma after the first field of its left row, which opens at the
-    /// [expanded position](Self::expanded_position) `start`.
-    pub(super) fn row_comparison(&mut self, first: Expr, start: usize) -> Result<Expr> {
+    /// token `first_token`, and at the [expanded position](Self::expanded_position) `start`.
+    pub(super) fn row_comparison(
+        &mut self,
+        first: Expr,
+        first_token: usize,
+        start: usize,
+    ) -> Result<Expr> {
         let comma = self.next().location;
         let not_a_row = |parser: &Self| parser.error_at(comma, "Syntax Error\nmissing ')' at ','");
         if self.is_ksqldb {
@@ -40,6 +45,11 @@ impl Parser<'_> {
             let right = self.row(left.len())?;
             self.count_copy(self.expanded_position() - start)?;
             return Ok(compare_rows(operator, left, right));
+        }
+        if left.len() == 2 && self.eat_keyword("OVERLAPS") {
+            left.extend(self.row(2)?);
+            self.set_label(first_token, "overlaps");
+            return Ok(Expr::call("OVERLAPS", left));
         }
         let length = self.expanded_position() - start;
         let is_negated = self.eat_keywords(&["NOT", "IN"]);

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use super::lexer::scan;
 use super::request::Command;
 use super::strings::{read_string, starts_string};
-use super::syntax::Statement;
-use super::{CustomTypes, Parameter, Parser, Token, TokenKind, substitute_within};
+use super::syntax::{Expr, Statement};
+use super::{Context, CustomTypes, Parser, TokenKind, substitute_within};
 use crate::error::{Error, Result};
 
 /// Maximum number of tokens in a request. A parsed token takes more than 100 bytes.
@@ -49,9 +49,19 @@ pub fn parse_script(
     variables: &HashMap<String, String>,
     types: &mut CustomTypes,
 ) -> Result<Vec<Command>> {
+    parse_script_in(text, variables, types, Context::default())
+}
+
+/// Like [`parse_script`], with a catalog and a requested language.
+pub fn parse_script_in(
+    text: &str,
+    variables: &HashMap<String, String>,
+    types: &mut CustomTypes,
+    context: Context<'_>,
+) -> Result<Vec<Command>> {
     check_size(text)?;
     if !text.contains("${") {
-        return parse_script_verbatim(text, types);
+        return parse_verbatim_in(text, types, context);
     }
     let mut variables = variables.clone();
     let mut parsed = Vec::new();
@@ -63,7 +73,7 @@ pub fn parse_script(
         let mut padded = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
         padded += &substitute_within(&text[start..end], &variables, &mut substituted_bytes)?;
         check_size(&padded)?;
-        for command in parse_script_verbatim(&padded, types)? {
+        for command in parse_verbatim_in(&padded, types, context)? {
             match &command {
                 Command::Statement(parsed) => match &parsed.statement {
                     Statement::Define(name, value) => {
@@ -82,16 +92,16 @@ pub fn parse_script(
 
 /// Parses statements of any kind without substituting variables, as required for stored statements.
 pub fn parse_script_verbatim(text: &str, types: &mut CustomTypes) -> Result<Vec<Command>> {
-    parse_with_parameters(text, types, &[])
+    parse_verbatim_in(text, types, Context::default())
 }
 
-/// Like [`parse_script_verbatim`], for statements that may have parameters.
-pub fn parse_with_parameters(
+/// Like [`parse_script_verbatim`], with a catalog, a requested language and parameters.
+pub fn parse_verbatim_in(
     text: &str,
     types: &mut CustomTypes,
-    parameters: &[Parameter],
+    context: Context<'_>,
 ) -> Result<Vec<Command>> {
-    let mut parser = Parser { parameters, ..Parser::new(text, types)? };
+    let mut parser = Parser::new(text, types, context)?;
     let mut commands = Vec::new();
     while parser.peek().kind != TokenKind::End {
         commands.push(parser.command()?);
@@ -99,18 +109,10 @@ pub fn parse_with_parameters(
     Ok(commands)
 }
 
-/// Parses the first statement. Also returns its tokens that name a source, a column or a field, in
-/// the order of the text.
-pub fn parse_with_names(
-    text: &str,
-    types: &mut CustomTypes,
-    parameters: &[Parameter],
-) -> Result<(Command, Vec<Token>)> {
-    let mut parser = Parser { parameters, ..Parser::new(text, types)? };
-    let command = parser.command()?;
-    parser.names.sort_unstable();
-    parser.names.dedup();
-    Ok((command, parser.names.iter().map(|index| parser.tokens[*index].clone()).collect()))
+/// Parses the stored text of an expression in PostgreSQL's language.
+pub fn parse_expression(text: &str) -> Result<Expr> {
+    let mut types = CustomTypes::new();
+    Parser { is_ksqldb: false, ..Parser::new(text, &mut types, Context::default())? }.expression()
 }
 
 /// Returns the byte range of each statement, including its semicolon. The last statement may have

@@ -3,14 +3,16 @@
 use ottla_java::similar::nearest;
 
 use super::syntax::{
-    Assertion, AssertionTarget, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr,
-    Location, Parsed, Properties, SourceKind, Statement, Watermark,
+    Assertion, AssertionTarget, ColumnDefinition, Constraint, CreateAs, CreateSource, DEFAULT,
+    Expr, Location, Parsed, Properties, SourceKind, Statement, Watermark,
 };
 
 use super::{Parser, TokenKind};
+use crate::datetime::ZONE_SETTING;
 use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::row_error::ON_ERROR_SETTING;
+use crate::rules::Language;
 
 /// The keywords that can start a statement.
 pub const STATEMENTS: &[&str] = &[
@@ -38,23 +40,17 @@ pub const STATEMENTS: &[&str] = &[
 impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Parsed> {
         let start = self.peek().bytes.0;
-        self.set_operations = 0;
-        self.is_ksqldb = false;
+        self.begin_statement();
         let statement = self.any_statement()?;
-        let end = self.peek().bytes.0;
-        if !self.is_symbol(0, ";") {
-            return Err(match self.peek().kind {
-                TokenKind::End => self.expected_error("';'"),
-                _ => self.unexpected(),
-            });
-        }
+        self.check_end()?;
+        let text = self.exact_text(start);
         self.next();
-        Ok(Parsed { statement, text: self.text[start..end].trim_end().to_owned() })
+        Ok(Parsed { statement, text })
     }
 
     fn any_statement(&mut self) -> Result<Statement> {
         if self.is_query_next() {
-            return Ok(Statement::Select(Box::new(self.query()?)));
+            return Ok(Statement::Select(Box::new(self.select_statement()?)));
         }
         let TokenKind::Word(word) = self.peek().kind.clone() else { return Err(self.unexpected()) };
         match &word[..] {
@@ -63,11 +59,12 @@ impl Parser<'_> {
             "DROP" => self.drop(),
             "ALTER" => self.alter(),
             "ASSERT" => self.assert(),
-            "SUBSCRIBE" => Ok(Statement::Select(Box::new(self.subscribe()?))),
+            "SUBSCRIBE" => Ok(Statement::Select(Box::new(self.in_postgresql(Self::subscribe)?))),
             "SET" => {
                 self.next();
+                let has_no_operator = self.is_next(&["TIME", "ZONE"]);
                 let key = self.setting_name()?;
-                if !self.eat_keyword("TO") {
+                if !has_no_operator && !self.eat_keyword("TO") {
                     self.expect_symbol("=")?;
                 }
                 Ok(Statement::Set(key, self.string_literal()?))
@@ -102,7 +99,7 @@ impl Parser<'_> {
                 }
                 let start = self.peek().bytes.0;
                 let statement = self.any_statement()?;
-                let text = self.text[start..self.peek().bytes.0].trim_end().to_owned();
+                let text = self.exact_text(start);
                 Ok(Statement::Explain(Box::new(Parsed { statement, text })))
             }
             _ => {
@@ -146,13 +143,28 @@ impl Parser<'_> {
         let is_source = self.eat_keyword("SOURCE");
         let kind = self.source_kind()?;
         let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
-        let name = self.identifier()?;
+        if kind == SourceKind::Table && !is_source && !or_replace && self.is_plain_table_next() {
+            self.is_ksqldb = false;
+            let (name, topic) = self.new_relation(if_not_exists)?;
+            let (elements, rules) = self.table_elements()?;
+            return Ok(Statement::Create(CreateSource {
+                kind,
+                name,
+                or_replace,
+                if_not_exists,
+                is_source,
+                elements,
+                watermark: None,
+                rules: Some(rules),
+                properties: vec![("KAFKA_TOPIC".to_owned(), Datum::string(topic))],
+            }));
+        }
+        let (name, _) = self.new_relation(false)?;
         let has_elements = self.eat_symbol("(");
         let (elements, watermark) =
             if has_elements { self.elements(kind)? } else { (Vec::new(), None) };
         let properties = self.properties()?;
         if !has_elements && !is_source && self.eat_keyword("AS") {
-            self.is_ksqldb = true;
             let query = self.query()?;
             let create = CreateAs { kind, name, or_replace, if_not_exists, properties, query };
             return Ok(Statement::CreateAs(Box::new(create)));
@@ -165,6 +177,7 @@ impl Parser<'_> {
             is_source,
             elements,
             watermark,
+            rules: None,
             properties,
         }))
     }
@@ -204,7 +217,7 @@ impl Parser<'_> {
             }
             () => Constraint::None,
         };
-        let Location { line, column } = location;
+        let Location { line, column, .. } = location;
         let (found, expected) = match (source, &constraint) {
             (SourceKind::Table, Constraint::Key) => ("KEY", "PRIMARY KEY"),
             (SourceKind::Stream, Constraint::PrimaryKey) => ("PRIMARY KEY", "KEY"),
@@ -251,17 +264,26 @@ impl Parser<'_> {
         self.next();
         self.expect_keyword("INTO")?;
         let location = self.peek().location;
-        let target = self.identifier()?;
+        let target = self.relation()?;
         // `WITH name` starts the query, and `WITH (` starts the properties.
         let properties = if self.is_identifier(1) { Vec::new() } else { self.properties()? };
         if self.is_query_next() && !self.is_keyword(0, "VALUES") {
-            self.is_ksqldb = true;
             let query = Box::new(self.query()?);
             return Ok(Statement::InsertSelect { target, location, properties, query });
         }
+        let is_postgresql_table =
+            self.context.relations.is_some_and(|all| all.is_postgresql_table(&target));
+        self.is_ksqldb = self.context.language == Language::Ksqldb && !is_postgresql_table;
         let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
         self.expect_keyword("VALUES")?;
-        let rows = self.list(Self::parenthesized_list)?;
+        let rows = self.list(|parser| {
+            parser.expect_symbol("(")?;
+            let values = parser.list(|parser| {
+                let is_default = !parser.is_ksqldb && parser.eat_keyword(DEFAULT);
+                if is_default { Ok(Expr::call(DEFAULT, [])) } else { parser.expression() }
+            })?;
+            parser.expect_symbol(")").map(|()| values)
+        })?;
         Ok(Statement::InsertValues { target, columns, rows })
     }
 
@@ -273,18 +295,22 @@ impl Parser<'_> {
         }
         if self.view_keywords().is_some() {
             let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
-            let name = self.identifier()?;
+            self.is_ksqldb = false;
+            let name = self.relation()?;
             return Ok(Statement::DropView { name, if_exists });
         }
         let kind = self.source_kind()?;
         let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
-        let name = self.identifier()?;
+        let name = self.relation()?;
         let deletes_topic = self.eat_keywords(&["DELETE", "TOPIC"]);
         Ok(Statement::Drop { kind, name, if_exists, deletes_topic })
     }
 
-    /// Parses a string, or the unquoted name of the setting that PostgreSQL's protocol also has.
+    /// Parses a string, or the unquoted name of a setting that PostgreSQL's protocol also has.
     fn setting_name(&mut self) -> Result<String> {
+        if self.eat_keywords(&["TIME", "ZONE"]) || self.eat_keyword("TIMEZONE") {
+            return Ok(ZONE_SETTING.to_owned());
+        }
         if !self.is_next(&["OTTLA", ".", "ON_ERROR"]) {
             return self.string_literal();
         }
@@ -298,7 +324,8 @@ impl Parser<'_> {
             return self.alter_view();
         }
         let kind = self.source_kind()?;
-        let name = self.identifier()?;
+        let name = self.relation()?;
+        self.is_ksqldb = !self.context.relations.is_some_and(|all| all.is_postgresql_table(&name));
         let columns = self.list(|parser| {
             parser.expect_keyword("ADD")?;
             parser.eat_keyword("COLUMN");

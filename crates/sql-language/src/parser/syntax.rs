@@ -2,19 +2,30 @@
 
 mod expression;
 
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
 use crate::datum::Datum;
+use crate::error::Error;
 use crate::types::SqlType;
 pub use expression::*;
 
-/// The function that the operator `||` calls.
+/// The name of a column for whose expression PostgreSQL has none.
+pub const UNNAMED: &str = "?column?";
+/// The function that the operator `||` calls in PostgreSQL's language.
 pub const CONCATENATION: &str = "TEXTCAT";
 /// The function for `array[first:last]`. No statement can name it.
 pub const SLICE: &str = "slice of";
 /// The function for `value operator ANY (array)`, whose third argument is the operator.
 pub const ANY_OF: &str = "any of";
-/// The function that follows a cast to `VARCHAR(n)`, `SMALLINT` or `TIMESTAMP(p)`, and applies the
-/// limit in its second argument. Only PostgreSQL's language applies it.
+/// The function that follows a cast to `VARCHAR(n)` or `TIMESTAMP(p)`, and applies the limit in its
+/// second argument.
 pub const TYPE_LIMIT: &str = "type limit";
+/// The function for the elements of all dimensions of an array.
+pub const ELEMENTS: &str = "elements of";
+/// The function that stands for `DEFAULT` in `INSERT … VALUES`.
+pub const DEFAULT: &str = "DEFAULT";
 
 /// Returns true for the operators of JSON and arrays. Each is a call to a function of its name.
 pub fn is_operator(symbol: &str) -> bool {
@@ -27,6 +38,9 @@ pub fn is_operator(symbol: &str) -> bool {
 pub struct Location {
     pub line: usize,
     pub column: usize,
+    /// Whether the token is a word in PostgreSQL's language. As a name, it also finds the only
+    /// name that differs in case.
+    pub is_folded: bool,
 }
 
 impl PartialEq for Location {
@@ -288,6 +302,10 @@ pub struct Query {
     pub order_by: Vec<OrderItem>,
     /// Number of rows to skip.
     pub offset: Option<i64>,
+    /// A `SELECT` statement in ksqlDB's language, if it has the form of a pull query.
+    pub pull: Option<Arc<Query>>,
+    /// Why the statement is invalid in PostgreSQL's language, if only ksqlDB's could parse it.
+    pub refusal: Option<Box<Error>>,
 }
 
 /// Stream or table.
@@ -333,6 +351,18 @@ pub struct ColumnDefinition {
     pub location: Location,
 }
 
+/// How `INSERT` treats a column of a table that was created without `WITH`. Plans store it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ColumnRule {
+    /// `NOT NULL`
+    pub is_required: bool,
+    /// The length of a `VARCHAR`, or the precision of a time.
+    pub limit: Option<u32>,
+    /// The text of the `DEFAULT` expression.
+    pub default: Option<String>,
+}
+
 /// The properties of a `WITH` clause, as uppercase names with literal values.
 pub type Properties = Vec<(String, Datum)>;
 
@@ -351,6 +381,9 @@ pub struct CreateSource {
     /// Declared columns. If empty, the columns are inferred from the schema registry.
     pub elements: Vec<ColumnDefinition>,
     pub watermark: Option<Watermark>,
+    /// A rule for each column if the statement is PostgreSQL's `CREATE TABLE`. Its only property
+    /// is then the topic, which has its name.
+    pub rules: Option<Vec<ColumnRule>>,
     pub properties: Properties,
 }
 
@@ -365,6 +398,10 @@ pub struct Watermark {
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateView {
     pub name: String,
+    /// The name in the case of the statement's language, which the topic gets.
+    pub spelling: String,
+    /// The statement as release 0.4.0 read it, if that release could.
+    pub earlier: Option<Box<CreateView>>,
     /// `MATERIALIZED`
     pub is_materialized: bool,
     /// `OR REPLACE`

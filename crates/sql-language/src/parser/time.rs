@@ -2,7 +2,9 @@
 
 use super::syntax::{Expr, WindowFunction, WindowKind};
 use super::{Parser, TokenKind};
-use crate::error::Result;
+use crate::datetime;
+use crate::datum::Datum;
+use crate::error::{Result, SqlState};
 use crate::interval::{Interval, Unit};
 
 pub(super) const WINDOW_HINT: &str = "Write TABLE(TUMBLE(TABLE s, DESCRIPTOR(time), size)), \
@@ -17,6 +19,31 @@ impl Parser<'_> {
             && matches!(self.peek_nth(1).kind, TokenKind::Text(_) | TokenKind::Integer)
     }
 
+    /// Rejects an item that ends with `INTERVAL '10' MINUTES`, which in PostgreSQL is ten seconds
+    /// with an alias.
+    pub(super) fn reject_unit_as_alias(&self) -> Result<()> {
+        const FIELDS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
+        let [.., keyword, text, unit] = &self.tokens[..self.position] else { return Ok(()) };
+        match (&keyword.kind, &text.kind, &unit.kind) {
+            (TokenKind::Word(keyword), TokenKind::Text(text), TokenKind::Word(name))
+                if keyword == "INTERVAL"
+                    && !FIELDS.contains(&&name[..])
+                    && Unit::from_name(name).is_some() =>
+            {
+                let hint = format!(
+                    "It could be a unit or an alias. Write INTERVAL '{text} {}'.",
+                    name.to_lowercase()
+                );
+                Err(self.unsupported(
+                    unit.location,
+                    &format!("{name} at the end of a column"),
+                    &hint,
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Parses `INTERVAL 'text' [unit [(precision)] [TO unit]]`.
     pub(super) fn interval(&mut self) -> Result<Interval> {
         let location = self.peek().location;
@@ -26,28 +53,48 @@ impl Parser<'_> {
             TokenKind::Text(text) => text,
             _ => &token.text,
         };
-        let interval = match self.interval_unit()? {
+        let is_ksqldb = self.is_ksqldb;
+        let qualified =
+            if is_ksqldb { Interval::parse_qualified_ksqldb } else { Interval::parse_qualified };
+        let mut precision = None;
+        let interval = match self.interval_unit(&mut precision)? {
             None if token.kind == TokenKind::Integer => None,
+            None if is_ksqldb => Interval::parse_ksqldb(text),
             None => Interval::parse(text),
             Some(first) if self.is_keyword(0, "TO") && self.is_identifier(1) => {
                 self.next();
-                let last = self.interval_unit()?.ok_or_else(|| self.unexpected())?;
-                Interval::parse_qualified(text, Some(first), last)
+                let last = self.interval_unit(&mut precision)?.ok_or_else(|| self.unexpected())?;
+                qualified(text, Some(first), last)
             }
-            Some(unit) => Interval::parse_qualified(text, None, unit),
+            Some(unit) => qualified(text, None, unit),
         };
-        interval.ok_or_else(|| {
-            self.unsupported(location, &format!("INTERVAL {}", token.text), INTERVAL_HINT)
-        })
+        match (interval, precision.filter(|_| !is_ksqldb)) {
+            (Some(exact), Some(digits))
+                if let Datum::Interval(rounded) =
+                    datetime::round(&Datum::Interval(exact), digits) =>
+            {
+                Ok(rounded)
+            }
+            (Some(interval), _) => Ok(interval),
+            (None, _) if is_ksqldb => {
+                Err(self.unsupported(location, &format!("INTERVAL {}", token.text), INTERVAL_HINT))
+            }
+            (None, _) => {
+                let message =
+                    format!("INTERVAL {} is invalid or out of range. {INTERVAL_HINT}", token.text);
+                Err(self.error_at(location, &message).with_state(SqlState::InvalidDatetimeFormat))
+            }
+        }
     }
 
-    /// Parses an optional unit. Its precision is ignored.
-    fn interval_unit(&mut self) -> Result<Option<Unit>> {
+    /// Parses an optional unit, and the precision of its seconds.
+    fn interval_unit(&mut self, precision: &mut Option<u32>) -> Result<Option<Unit>> {
         let TokenKind::Word(word) = &self.peek().kind else { return Ok(None) };
         let Some(unit) = Unit::from_name(word) else { return Ok(None) };
+        let is_second = word == "SECOND";
         self.next();
         if self.eat_symbol("(") {
-            self.integer_literal()?;
+            *precision = u32::try_from(self.integer_literal()?).ok().filter(|_| is_second);
             self.expect_symbol(")")?;
         }
         Ok(Some(unit))

@@ -6,7 +6,11 @@ use super::cursor::Parser;
 use super::lexer::TokenKind;
 use super::syntax::Location;
 use crate::error::{Error, Result, SqlState};
+use crate::interval::Unit;
 use crate::types::SqlType;
+
+/// PostgreSQL has the same limit.
+const CHAR_LENGTH_MAX: u32 = 10 << 20;
 
 /// Memory limit for expanding custom types in one input. A type that refers to another type twice
 /// doubles in size, so a few dozen short statements could otherwise exhaust memory.
@@ -40,21 +44,98 @@ impl Parser<'_> {
     /// Parses a type such as `MAP<STRING, ARRAY<INTEGER>>`.
     pub(super) fn sql_type(&mut self) -> Result<SqlType> {
         let mut kind = self.nested(Self::plain_type)?;
-        while self.eat_keyword("ARRAY") || self.eat_empty_brackets() {
+        while self.eat_keyword("ARRAY") || self.eat_brackets() {
             self.check_depth(depth(&kind))?;
             kind = SqlType::array(kind);
         }
         Ok(kind)
     }
 
-    fn eat_empty_brackets(&mut self) -> bool {
-        self.is_next(&["[", "]"]) && self.eat_symbol("[") && self.eat_symbol("]")
+    /// Consumes `[]`. PostgreSQL ignores a length in it.
+    fn eat_brackets(&mut self) -> bool {
+        let end = 1 + usize::from(!self.is_ksqldb && self.peek_nth(1).kind == TokenKind::Integer);
+        let is_next = self.is_symbol(0, "[") && self.is_symbol(end, "]");
+        self.position += if is_next { end + 1 } else { 0 };
+        is_next
+    }
+
+    /// Returns the length of the `VARCHAR`, or the precision of the time, that comes next.
+    pub(super) fn type_limit(&self) -> Option<u32> {
+        let TokenKind::Word(name) = &self.peek().kind else { return None };
+        let is_varying = self.is_keyword(1, "VARYING");
+        let start = 1 + usize::from(is_varying);
+        let has_limit = is_varying
+            || matches!(&name[..], "INTERVAL" | "TIME" | "TIMESTAMP" | "TIMESTAMPTZ" | "VARCHAR");
+        self.peek_nth(start + 1)
+            .text
+            .parse()
+            .ok()
+            .filter(|_| has_limit && self.is_symbol(start, "("))
+    }
+
+    /// Parses the rest of a type that differs from ksqlDB's type with the same name.
+    fn postgresql_type(&mut self, name: &str) -> Result<Option<SqlType>> {
+        let is_padded =
+            matches!(name, "BPCHAR" | "CHAR" | "CHARACTER") && !self.is_keyword(0, "VARYING");
+        let is_time = matches!(name, "TIME" | "TIMETZ" | "TIMESTAMP" | "TIMESTAMPTZ");
+        let mut length = None;
+        if (is_padded || is_time || name == "FLOAT") && self.eat_symbol("(") {
+            length = u32::try_from(self.integer_literal()?).ok();
+            self.expect_symbol(")")?;
+        }
+        let has_zone =
+            name.ends_with("TZ") || is_time && self.eat_keywords(&["WITH", "TIME", "ZONE"]);
+        if is_time {
+            self.eat_keywords(&["WITHOUT", "TIME", "ZONE"]);
+        }
+        Ok(Some(match name {
+            _ if is_padded
+                && length.is_some_and(|length| !(1..=CHAR_LENGTH_MAX).contains(&length)) =>
+            {
+                let message =
+                    format!("The length of a CHAR must be between 1 and {CHAR_LENGTH_MAX}.");
+                return Err(self.error_at(self.peek().location, &message));
+            }
+            // A literal, as in `CHAR 'abc'`, keeps its length.
+            _ if is_padded => {
+                let is_open = name == "BPCHAR" || matches!(self.peek().kind, TokenKind::Text(_));
+                SqlType::Char(length.unwrap_or((!is_open).into()))
+            }
+            "TIME" | "TIMETZ" if has_zone => {
+                return Err(self.unsupported(
+                    self.peek().location,
+                    "TIME WITH TIME ZONE",
+                    "Use TIMESTAMPTZ or TIME.",
+                ));
+            }
+            "TIME" => SqlType::LocalTime,
+            "TIMESTAMP" | "TIMESTAMPTZ" if has_zone => SqlType::Timestamptz,
+            "TIMESTAMP" => SqlType::LocalTimestamp,
+            "FLOAT" if length.is_none_or(|bits| bits > 24) => SqlType::Double,
+            "FLOAT" | "FLOAT4" | "REAL" => SqlType::Real,
+            "INT2" | "SMALLINT" => SqlType::Smallint,
+            "OID" => SqlType::Integer,
+            "NAME" => SqlType::String,
+            _ => return Ok(None),
+        }))
     }
 
     fn plain_type(&mut self) -> Result<SqlType> {
         let start = self.position;
-        let name = self.term()?;
-        let is_quoted = matches!(self.tokens[start].kind, TokenKind::Quoted(_));
+        let mut name = self.term()?;
+        let mut is_quoted = matches!(self.tokens[start].kind, TokenKind::Quoted(_));
+        if !self.is_ksqldb && !self.types.contains_key(&name) {
+            if name == "char" {
+                return Ok(SqlType::String);
+            }
+            if !name.contains(char::is_uppercase) {
+                name = name.to_uppercase();
+                is_quoted = false;
+            }
+            if !is_quoted && let Some(kind) = self.postgresql_type(&name)? {
+                return Ok(kind);
+            }
+        }
         match &name[..] {
             _ if is_quoted => {}
             "ARRAY" if self.is_symbol(0, "<") => {
@@ -127,12 +208,20 @@ impl Parser<'_> {
                 }
                 self.expect_symbol(")")?;
             }
+            if simple == SqlType::Interval
+                && !self.is_ksqldb
+                && matches!(&self.peek().kind, TokenKind::Word(word) if Unit::from_name(word).is_some() && !word.ends_with('S'))
+            {
+                let construct = "INTERVAL with fields as a type";
+                return Err(self.unsupported(self.peek().location, construct, "Use DATE_TRUNC."));
+            }
             if simple.is_temporal() && !self.eat_keywords(&["WITHOUT", "TIME", "ZONE"]) {
                 self.eat_keywords(&["WITH", "TIME", "ZONE"]);
             }
             return Ok(simple);
         }
-        self.custom_type(&name, start)
+        let kind = self.custom_type(&name, start)?;
+        Ok(if self.is_ksqldb { kind } else { kind.with_microseconds().with_shown_fields() })
     }
 
     /// Returns a copy of the custom type `name`. `start` is the index of the name's token.
@@ -147,7 +236,7 @@ impl Parser<'_> {
             }
         }
         self.types.get(name).cloned().ok_or_else(|| {
-            let Location { line, column } = self.tokens[start].location;
+            let Location { line, column, .. } = self.tokens[start].location;
             let known = [
                 "BIGINT",
                 "BOOLEAN",

@@ -22,25 +22,32 @@ impl Parser<'_> {
         is_materialized: bool,
     ) -> Result<Statement> {
         let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
-        let name = self.identifier()?;
-        let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
-        let properties = if is_materialized { self.properties()? } else { Vec::new() };
-        self.expect_keyword("AS")?;
-        let query = self.query()?;
-        Ok(Statement::CreateView(Box::new(CreateView {
-            name,
-            is_materialized,
-            or_replace,
-            if_not_exists,
-            columns,
-            properties,
-            query,
-        })))
+        let view = self.view_statement(|parser| {
+            let (name, spelling) = parser.new_relation(or_replace || if_not_exists)?;
+            let columns =
+                if parser.is_symbol(0, "(") { parser.column_names()? } else { Vec::new() };
+            let properties = if is_materialized { parser.properties()? } else { Vec::new() };
+            parser.expect_keyword("AS")?;
+            let query = parser.query()?;
+            Ok(CreateView {
+                name,
+                spelling,
+                earlier: None,
+                is_materialized,
+                or_replace,
+                if_not_exists,
+                columns,
+                properties,
+                query,
+            })
+        })?;
+        Ok(Statement::CreateView(Box::new(view)))
     }
 
     /// Parses the rest of `ALTER MATERIALIZED VIEW`.
     pub(super) fn alter_view(&mut self) -> Result<Statement> {
-        let name = self.identifier()?;
+        self.is_ksqldb = false;
+        let name = self.relation()?;
         self.expect_keyword("SET")?;
         Ok(Statement::AlterView { name, properties: self.property_list()? })
     }

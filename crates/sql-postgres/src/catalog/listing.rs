@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_sql::datum::Datum;
+use ottla_sql::names::shown;
 use ottla_sql::parser::syntax::{
     Expr, FromBody, FromSource, Location, NamedQuery, Query, SelectItem, SourceKind,
 };
@@ -12,7 +13,7 @@ use ottla_sql_server::connection::{Connection, Snapshot};
 use twox_hash::XxHash3_64;
 
 use crate::error::Result;
-use crate::statement::{relation_columns, shown_name};
+use crate::statement::relation_columns;
 use crate::types::{BASE_TYPES, WireType, modifier};
 
 const RELATIONS: &str = "OTTLA_CATALOG_RELATIONS";
@@ -31,6 +32,8 @@ pub(super) struct Relation {
     kind: &'static str,
     is_writable: bool,
     has_primary_key: bool,
+    /// Whether each column is `NOT NULL`, if a statement has said so.
+    required: Vec<bool>,
     /// Whether the columns depend on the records of a topic.
     needs_sample: bool,
     columns: Vec<Column>,
@@ -55,6 +58,7 @@ impl Listing {
             listing.add(Relation {
                 is_writable: !source.is_read_only,
                 has_primary_key: !is_view && source.kind == SourceKind::Table,
+                required: source.rules.iter().flatten().map(|rule| rule.is_required).collect(),
                 definition: snapshot
                     .statement(&source.name)
                     .filter(|_| is_view)
@@ -72,7 +76,7 @@ impl Listing {
         }
         // A declared name hides the topic that a client would refer to in the same way.
         let declared = listing.names.clone();
-        for topic in topics.iter().filter(|topic| !declared.contains(&shown_name(topic))) {
+        for topic in topics.iter().filter(|topic| !declared.contains(&shown(topic))) {
             let mut relation = Relation { needs_sample: true, ..Relation::new(topic, "r") };
             // The topics are sorted. Of `LOGS` and `logs`, only the latter is shown in lowercase.
             if topics.binary_search(&relation.name).is_ok() {
@@ -147,10 +151,10 @@ impl Listing {
     fn relation_table(&self) -> Table {
         let relations = self.relations.values();
         Table::default()
-            .integers("OID", self.relations.keys().copied())
-            .strings("NAME", relations.clone().map(|relation| &relation.name))
-            .strings("KIND", relations.clone().map(|relation| relation.kind))
-            .booleans("IS_WRITABLE", relations.map(|relation| relation.is_writable))
+            .integers("oid", self.relations.keys().copied())
+            .strings("name", relations.clone().map(|relation| &relation.name))
+            .strings("kind", relations.clone().map(|relation| relation.kind))
+            .booleans("is_writable", relations.map(|relation| relation.is_writable))
     }
 
     fn column_table(&self) -> Table {
@@ -162,19 +166,20 @@ impl Listing {
         }
         let all = self.relations.iter().flat_map(|(oid, relation)| {
             relation.columns.iter().zip(1..).map(|(column, number)| {
-                let is_required = relation.has_primary_key && column.role == ColumnRole::Key;
+                let is_required = relation.has_primary_key && column.role == ColumnRole::Key
+                    || relation.required.get(number as usize - 1) == Some(&true);
                 Attribute { oid: *oid, number, is_required, column }
             })
         });
         let types = all.clone().map(|attribute| WireType::from_sql(&attribute.column.kind));
         Table::default()
-            .integers("RELATION", all.clone().map(|attribute| attribute.oid))
-            .integers("NUMBER", all.clone().map(|attribute| attribute.number))
-            .strings("NAME", all.clone().map(|attribute| shown_name(&attribute.column.name)))
-            .integers("TYPE_OID", types.clone().map(|kind| kind.oid().cast_signed()))
-            .integers("TYPE_LENGTH", types.map(|kind| kind.length().into()))
-            .integers("MODIFIER", all.clone().map(|attribute| modifier(&attribute.column.kind)))
-            .booleans("IS_REQUIRED", all.map(|attribute| attribute.is_required))
+            .integers("relation", all.clone().map(|attribute| attribute.oid))
+            .integers("number", all.clone().map(|attribute| attribute.number))
+            .strings("name", all.clone().map(|attribute| &attribute.column.name))
+            .integers("type_oid", types.clone().map(|kind| kind.oid().cast_signed()))
+            .integers("type_length", types.map(|kind| kind.length().into()))
+            .integers("modifier", all.clone().map(|attribute| modifier(&attribute.column.kind)))
+            .booleans("is_required", all.map(|attribute| attribute.is_required))
     }
 }
 
@@ -182,10 +187,11 @@ impl Relation {
     fn new(source: &str, kind: &'static str) -> Self {
         Self {
             source: source.to_owned(),
-            name: shown_name(source),
+            name: shown(source),
             kind,
             is_writable: false,
             has_primary_key: false,
+            required: Vec::new(),
             needs_sample: false,
             columns: Vec::new(),
             definition: None,
@@ -211,11 +217,11 @@ fn type_table() -> Table {
     let element = |kind: WireType| if kind.is_array { kind.base.oid } else { 0 };
     let array = |kind: WireType| if kind.is_array { 0 } else { kind.base.array_oid };
     Table::default()
-        .integers("OID", all_types().map(|kind| kind.oid().cast_signed()))
-        .strings("NAME", all_types().map(name))
-        .integers("LENGTH", all_types().map(|kind| kind.length().into()))
-        .integers("ELEMENT", all_types().map(element).map(u32::cast_signed))
-        .integers("ARRAY_OID", all_types().map(array).map(u32::cast_signed))
+        .integers("oid", all_types().map(|kind| kind.oid().cast_signed()))
+        .strings("name", all_types().map(name))
+        .integers("length", all_types().map(|kind| kind.length().into()))
+        .integers("element", all_types().map(element).map(u32::cast_signed))
+        .integers("array_oid", all_types().map(array).map(u32::cast_signed))
 }
 
 /// The names of a relation's columns, each with an array of its values.

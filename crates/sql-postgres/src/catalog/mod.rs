@@ -13,7 +13,7 @@ use ottla_sql::catalog::{Catalog, PlainView};
 use ottla_sql::datum::Datum;
 use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::parser::syntax::{NamedQuery, Query, Statement};
-use ottla_sql::parser::{CustomTypes, Parameter, Token, TokenKind, parse, tokenize};
+use ottla_sql::parser::{CustomTypes, Parameter, Relations, Token, TokenKind, parse, tokenize};
 use ottla_sql_server::connection::Connection;
 
 use crate::error::Result;
@@ -33,10 +33,25 @@ static VIEWS: LazyLock<Catalog> = LazyLock::new(|| {
             is_view: true,
         };
         let statement = parsed.text;
-        catalog.plain_views.insert(view.name, Arc::new(PlainView { definition, statement }));
+        catalog
+            .plain_views
+            .insert(view.name, Arc::new(PlainView { definition, earlier: None, statement }));
     }
     catalog
 });
+
+/// The declared relations, and those of the catalog.
+pub(crate) struct WithSystemRelations<'c>(pub &'c Catalog);
+
+impl Relations for WithSystemRelations<'_> {
+    fn similar(&self, name: &str) -> Vec<String> {
+        if has_relation(name) { vec![name.to_ascii_uppercase()] } else { self.0.similar(name) }
+    }
+
+    fn is_postgresql_table(&self, name: &str) -> bool {
+        self.0.is_postgresql_table(name)
+    }
+}
 
 /// Returns true if this is the name of a relation in the catalog, in any case.
 pub(crate) fn has_relation(name: &str) -> bool {
@@ -53,7 +68,7 @@ fn names(tokens: &[Token]) -> impl Iterator<Item = &str> {
 }
 
 /// Returns true if a statement names one of the catalog's relations.
-pub(crate) fn is_mentioned(tokens: &[Token]) -> bool {
+fn is_mentioned(tokens: &[Token]) -> bool {
     names(tokens).any(|name| name.eq_ignore_ascii_case("information_schema") || has_relation(name))
 }
 
@@ -61,7 +76,19 @@ pub(crate) fn is_mentioned(tokens: &[Token]) -> bool {
 pub(crate) fn is_used(tokens: &[Token]) -> bool {
     let mut called = tokens.windows(2).filter_map(|pair| match (&pair[0].kind, &pair[1].kind) {
         (TokenKind::Word(name), TokenKind::Symbol("(")) => Some(&name[..]),
-        (_, TokenKind::Word(name)) if name.starts_with("REG") => Some(&name[..]),
+        (_, TokenKind::Word(name))
+            if name.starts_with("REG")
+                || name.starts_with("CURRENT_")
+                || name == "SESSION_USER" =>
+        {
+            Some(&name[..])
+        }
+        // With a `FROM` clause, this word is usually a column.
+        (_, TokenKind::Word(name))
+            if name == "USER" && !names(tokens).any(|word| word == "FROM") =>
+        {
+            Some("CURRENT_USER")
+        }
         _ => None,
     });
     is_mentioned(tokens) || called.any(functions::is_defined)

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use encoding_rs::{Decoder, DecoderResult};
 use ottla_rows::csv_reader::{Field, Record};
+use ottla_sql::datetime::Zone;
 use ottla_sql::datum::Datum;
+use ottla_sql::names::shown;
 use ottla_sql::parser::syntax::Expr;
 use ottla_sql::types::Column;
 
 use super::records::RecordReader;
 use super::{CopyOptions, Header};
 use crate::error::{Error, Result, SqlState};
-use crate::statement::shown_name;
 use crate::values::parse_for_column;
 
 /// The values of a row, and the line on which it starts.
@@ -24,6 +25,7 @@ pub(crate) struct DecodedRow {
 pub(crate) struct RowDecoder {
     options: CopyOptions,
     columns: Vec<Column>,
+    zone: Zone,
     /// Follows a byte order mark, if there is one.
     characters: Decoder,
     records: RecordReader,
@@ -35,8 +37,9 @@ pub(crate) struct RowDecoder {
 }
 
 impl RowDecoder {
-    pub fn new(options: CopyOptions, columns: Vec<Column>) -> Self {
+    pub fn new(options: CopyOptions, columns: Vec<Column>, zone: Zone) -> Self {
         Self {
+            zone,
             characters: options.encoding.new_decoder(),
             records: RecordReader::new(&options),
             options,
@@ -122,7 +125,7 @@ impl RowDecoder {
             if is_null(field) {
                 return Ok(Expr::Literal(Datum::Null));
             }
-            let parsed = parse_for_column(&field.text, &column.kind);
+            let parsed = parse_for_column(&field.text, &column.kind, &self.zone);
             parsed.map_err(|error| self.locate(error, line, Some(index)))
         };
         let values =
@@ -170,7 +173,7 @@ impl RowDecoder {
         let expected = self.columns.len();
         let problem = match self.columns.get(found) {
             _ if found == expected => return Ok(()),
-            Some(missing) => format!("missing data for column \"{}\"", shown_name(&missing.name)),
+            Some(missing) => format!("missing data for column \"{}\"", shown(&missing.name)),
             None => "extra data after last expected column".to_owned(),
         };
         Err(format_error(&format!("{problem}. Fields: {found}, expected: {expected}.")))
@@ -196,9 +199,7 @@ impl RowDecoder {
 
     fn locate(&self, error: Error, line: u64, field: Option<usize>) -> Error {
         match field.and_then(|index| self.columns.get(index)) {
-            Some(column) => {
-                error.context(&format!("line {line}, column {}", shown_name(&column.name)))
-            }
+            Some(column) => error.context(&format!("line {line}, column {}", shown(&column.name))),
             None => error.context(&format!("line {line}")),
         }
     }

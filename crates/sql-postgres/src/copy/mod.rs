@@ -8,7 +8,7 @@ use encoding_rs::{Encoding, UTF_8};
 use ottla_sql::parser::Token;
 
 use crate::error::{Error, Result, SqlState};
-use crate::statement::{Cursor, translate};
+use crate::statement::{Cursor, text_of};
 pub(crate) use decoder::{DecodedRow, RowDecoder};
 pub(crate) use encoder::encode_line;
 
@@ -50,8 +50,8 @@ impl CopyStatement {
         }
         let query = cursor.parenthesized();
         let table = if query.is_none() { table_name(&mut cursor)? } else { &[] };
-        let table = translate(text, table);
-        let columns = cursor.parenthesized().map(|columns| translate(text, columns));
+        let table = text_of(text, table);
+        let columns = cursor.parenthesized().map(|columns| text_of(text, columns));
         let is_load = query.is_none() && cursor.eat("FROM");
         if !is_load {
             cursor.expect("TO")?;
@@ -64,13 +64,13 @@ impl CopyStatement {
         }
         let sql = match (query, columns) {
             (Some(_), Some(_)) => return Err(cursor.unexpected()),
-            (Some(query), None) => format!("{};", translate(text, query)),
+            (Some(query), None) => format!("{};", text_of(text, query)),
             (None, Some(columns)) if is_load => {
                 format!("INSERT INTO {table} ({columns}) VALUES (NULL);")
             }
             (None, None) if is_load => format!("INSERT INTO {table} VALUES (NULL);"),
             (None, columns) => {
-                format!("SELECT {} FROM {table};", columns.as_deref().unwrap_or("*"))
+                format!("SELECT {} FROM {table};", columns.unwrap_or("*"))
             }
         };
         let options = CopyOptions::parse(cursor)?;

@@ -85,9 +85,7 @@ impl Session {
 
     fn set(&mut self, assignments: &[(String, Option<String>)], scope: Scope) -> Result<()> {
         for (name, value) in assignments {
-            if let Some(warning) = self.settings.set(name, value.as_deref(), scope)? {
-                self.send_warning(&warning)?;
-            }
+            self.settings.set(name, value.as_deref(), scope)?;
         }
         Ok(())
     }

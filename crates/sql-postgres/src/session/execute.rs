@@ -1,17 +1,21 @@
 //! Passes statements to the SQL server, and converts its responses.
 
 use ottla_rows::entities;
+use ottla_sql::datetime::Zone;
 use ottla_sql::json::Json;
-use ottla_sql::parser::Parameter;
+use ottla_sql::names::shown;
 use ottla_sql::parser::request::{Command, Request};
 use ottla_sql::parser::syntax::{Parsed, Statement as Sql};
+use ottla_sql::parser::{Parameter, Relations as _};
+
+use ottla_sql::types::SqlType;
 
 use super::Session;
 use super::prepared::{Prepared, insert_columns};
 use super::results::{Field, ResultSet, query_fields};
 use crate::copy::CopyStatement;
 use crate::error::{Error, Result, SqlState};
-use crate::statement::{Effect, Resolved, Statement, command_tag, resolve, shown_name};
+use crate::statement::{Effect, Resolved, Statement, command_tag, resolve};
 use crate::values::assign;
 
 /// The state of a statement that has started.
@@ -30,6 +34,7 @@ impl Session {
     ) -> Result<Outcome> {
         self.check_login()?;
         self.check_usable(&prepared.statement)?;
+        self.apply_time_zone();
         match &prepared.statement {
             Statement::Empty => Ok(Outcome::Done(String::new())),
             Statement::Control(control) => self.control(control),
@@ -66,14 +71,12 @@ impl Session {
                 let context = self.query_context(&mut query, resolved, parameters).await?;
                 let rows =
                     self.client.supervise(self.connection.query(&query, &text, context)).await??;
-                (query_fields(&query, &rows.columns, resolved), rows, query.is_subscription())
+                (query_fields(&query, &rows.columns), rows, query.is_subscription())
             }
             Command::Request(Request::Print(print), text) => {
                 let rows = self.client.supervise(self.connection.print(&print, &text)).await??;
-                let fields = rows
-                    .columns
-                    .iter()
-                    .map(|column| Field::new(shown_name(&column.name), &column.kind));
+                let fields =
+                    rows.columns.iter().map(|column| Field::new(shown(&column.name), &column.kind));
                 (fields.collect(), rows, false)
             }
             command => return Box::pin(self.run_command(command, resolved)).await,
@@ -93,7 +96,7 @@ impl Session {
             {
                 self.connection.authorize_insert(target)?;
             }
-            convert_values(&mut command, resolved)?;
+            convert_values(&mut command, resolved, &self.settings.zone())?;
             self.client.check_interrupts()?;
             // A write is not interrupted, because its outcome would be unknown.
             let outcome = self.connection.execute(command).await;
@@ -163,13 +166,19 @@ impl Session {
 }
 
 /// Converts the constants of an `INSERT` statement to the types of their columns.
-fn convert_values(command: &mut Command, resolved: &Resolved) -> Result<()> {
+fn convert_values(command: &mut Command, resolved: &Resolved, zone: &Zone) -> Result<()> {
     let Command::Statement(parsed) = command else { return Ok(()) };
     let Sql::InsertValues { target, columns, rows } = &mut parsed.statement else { return Ok(()) };
     let columns = insert_columns(resolved, target, columns)?;
+    // The server converts the values for a table with PostgreSQL's types.
+    let is_assigned = resolved.snapshot.engine().catalog.is_postgresql_table(target);
     for (value, column) in rows.iter_mut().flat_map(|row| row.iter_mut().zip(&columns)) {
-        let place = |error: Error| error.context(&format!("column {}", shown_name(&column.name)));
-        if let Some(converted) = assign(value, &column.kind).map_err(place)? {
+        let place = |error: Error| error.context(&format!("column {}", shown(&column.name)));
+        let is_document =
+            column.kind.any(&|kind| matches!(kind, SqlType::Map(..) | SqlType::Struct(_)));
+        if (!is_assigned || is_document)
+            && let Some(converted) = assign(value, &column.kind, zone).map_err(place)?
+        {
             *value = converted;
         }
     }

@@ -26,8 +26,6 @@ use crate::values::{self, Format};
 const STATEMENTS_MAX: usize = 1000;
 const PORTALS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 250;
-const IGNORED_OFFSET: &str = "The offset of a timestamp parameter is ignored, so its local time is \
-                              taken as UTC. Run the client in UTC, or send timestamps in UTC.";
 
 /// A statement with values for its parameters.
 pub(super) struct Portal {
@@ -82,16 +80,11 @@ impl Session {
         }
         let formats = Format::expand(&message.parameter_format_codes, types.len())?;
         let memory = self.reserve(size_of_val(&message.result_column_format_codes[..]))?;
+        let zone = self.settings.zone();
         let mut parameters = Vec::new();
         for (index, bytes) in message.parameters.iter().enumerate() {
-            let parameter = values::decode(bytes.as_deref(), types[index], formats[index])
+            let parameter = values::decode(bytes.as_deref(), types[index], formats[index], &zone)
                 .map_err(|error| error.context(&format!("parameter ${}", index + 1)))?;
-            if !self.has_warned_of_offset
-                && values::ignores_offset(bytes.as_deref(), types[index], formats[index])
-            {
-                self.has_warned_of_offset = true;
-                self.send_warning(IGNORED_OFFSET)?;
-            }
             let elements = match &parameter {
                 Parameter::Bound(_, Datum::Array(elements)) => 2 * elements.len(),
                 _ => 2,

@@ -51,7 +51,7 @@ impl Session {
         let mut load = Load {
             target,
             columns: columns.iter().map(|column| column.name.clone()).collect(),
-            decoder: RowDecoder::new(options.clone(), columns),
+            decoder: RowDecoder::new(options.clone(), columns, self.settings.zone()),
             batch: Vec::new(),
             batch_bytes: 0,
             written: 0,

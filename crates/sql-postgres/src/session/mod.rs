@@ -49,8 +49,6 @@ pub(crate) struct Session {
     is_idle: bool,
     /// Whether an error in the extended protocol discards the messages before the next `Sync`.
     awaits_sync: bool,
-    /// Whether the client knows that the offset of a `timestamp` parameter has no effect.
-    has_warned_of_offset: bool,
 }
 
 impl Session {
@@ -79,7 +77,6 @@ impl Session {
             memory: MemoryBudget::new(SESSION_BYTES_MAX, message, Some(Arc::clone(&MEMORY))),
             is_idle: true,
             awaits_sync: false,
-            has_warned_of_offset: false,
         }
     }
 

@@ -4,9 +4,11 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_sql::budget::Reservation;
 use ottla_sql::expression::Compiler;
+use ottla_sql::names;
 use ottla_sql::parser::request::Command;
 use ottla_sql::parser::syntax::{Expr, Query, Statement as Sql};
 use ottla_sql::parser::{Parameter, Placeholder};
+use ottla_sql::rules::Rules;
 use ottla_sql::types::{Column, ColumnRole, SqlType};
 use ottla_sql_server::connection::QueryContext;
 use parking_lot::Mutex;
@@ -71,6 +73,7 @@ impl Session {
         is_simple: bool,
     ) -> Result<Prepared> {
         self.check_login()?;
+        self.apply_time_zone();
         let text = self.connection.substitute(text)?;
         let (statement, used_count) = Statement::parse(&text)?;
         self.check_usable(&statement)?;
@@ -107,6 +110,11 @@ impl Session {
             described: OnceLock::new(),
             _memory: memory,
         })
+    }
+
+    /// Gives the SQL server the time zone, which any statement or the end of a transaction can change.
+    pub(super) fn apply_time_zone(&mut self) {
+        self.connection.set_time_zone(self.settings.zone_name());
     }
 
     pub(super) fn reserve(&self, bytes: usize) -> Result<Reservation> {
@@ -174,7 +182,9 @@ impl Session {
                     if let Expr::Placeholder(placeholder) = value {
                         placeholder.infer(&column.kind);
                     }
-                    drop(Compiler::new(&[], &engine.functions, &engine.settings).compile(value));
+                    let mut compiler = Compiler::new(&[], &engine.functions, &engine.settings);
+                    compiler.rules = Rules::Postgresql;
+                    drop(compiler.compile(value));
                 }
             }
             _ => {}
@@ -191,7 +201,7 @@ impl Session {
     ) -> Result<Vec<Field>> {
         let context = self.query_context(&mut query, resolved, parameters).await?;
         let columns = self.client.supervise(self.connection.describe(&query, context)).await??;
-        Ok(query_fields(&query, &columns, resolved))
+        Ok(query_fields(&query, &columns))
     }
 
     /// Adds the catalog to a query that needs it, and returns the query's other inputs.
@@ -243,19 +253,22 @@ pub(super) fn insert_columns(
     if names.is_empty() {
         return Ok(writable);
     }
-    let find =
-        |(index, name): (usize, &String)| match writable.iter().find(|column| column.name == *name)
-        {
-            _ if names[..index].contains(name) => Err(Error::new(
-                SqlState::DuplicateColumn,
-                format!("The column {name} is listed twice."),
-            )),
-            Some(column) => Ok(column.clone()),
-            None if name == "ROWTIME" => Ok(Column::value(name, SqlType::Bigint)),
-            None => Err(Error::new(
-                SqlState::UndefinedColumn,
-                format!("{target} has no column {name} to write."),
-            )),
-        };
+    let find = |(index, name): (usize, &String)| match names::find(
+        name,
+        writable.iter().map(|column| &column.name[..]),
+    ) {
+        _ if names[..index].contains(name) => Err(Error::new(
+            SqlState::DuplicateColumn,
+            format!("The column {name} is listed twice."),
+        )),
+        Some(index) => Ok(writable[index].clone()),
+        None if name.eq_ignore_ascii_case("ROWTIME") => {
+            Ok(Column::value("ROWTIME", SqlType::Bigint))
+        }
+        None => Err(Error::new(
+            SqlState::UndefinedColumn,
+            format!("{target} has no column {name} to write."),
+        )),
+    };
     names.iter().enumerate().map(find).collect()
 }

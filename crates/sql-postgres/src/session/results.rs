@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use ottla_sql::datum::{Datum, Row};
+use ottla_sql::names::shown;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::types::{Column, SqlType};
 use ottla_sql_server::connection::{Item, Rows};
@@ -15,7 +16,6 @@ use super::Session;
 use crate::client::without_nulls;
 use crate::copy::{CopyOptions, Header, encode_line};
 use crate::error::{Error, Result, SqlState};
-use crate::statement::{Resolved, column_labels};
 use crate::types::{WireType, modifier};
 use crate::values::{self, Format};
 
@@ -33,10 +33,11 @@ impl Field {
 }
 
 /// Returns the columns that a client sees for a query.
-pub(super) fn query_fields(query: &Query, columns: &[Column], resolved: &Resolved) -> Vec<Field> {
-    let labels = column_labels(query, columns, resolved).into_iter().zip(columns);
+pub(super) fn query_fields(query: &Query, columns: &[Column]) -> Vec<Field> {
+    let is_push = query.emit.is_some() && !query.is_subscription();
+    let name = |column: &Column| if is_push { shown(&column.name) } else { column.name.clone() };
     let mut fields: Vec<_> =
-        labels.map(|(label, column)| Field::new(label, &column.kind)).collect();
+        columns.iter().map(|column| Field::new(name(column), &column.kind)).collect();
     if query.is_subscription() {
         // Some drivers keep only the last of two columns with the same name.
         let mut name = "deleted".to_owned();
@@ -119,12 +120,13 @@ impl Session {
         limit: Option<u64>,
     ) -> Result<()> {
         let formats = Format::expand(formats, result.fields.len())?;
+        let zone = self.settings.zone();
         let mut message = DataRow::new(BytesMut::new(), column_count(formats.len())?);
         let mut count = 0;
         while let Some(row) = self.next_row(result).await? {
             message.data.clear();
             for ((value, field), format) in row.iter().zip(&result.fields).zip(&formats) {
-                values::encode(value, field.kind, *format, &mut message.data)?;
+                values::encode(value, field.kind, *format, &zone, &mut message.data)?;
             }
             self.client.send(&message)?;
             count += 1;
@@ -143,6 +145,7 @@ impl Session {
         options: &CopyOptions,
     ) -> Result<u64> {
         let columns = result.fields.len();
+        let zone = self.settings.zone();
         self.client.send(&CopyOutResponse::new(0, column_count(columns)?, vec![0; columns]))?;
         if options.header != Header::Absent {
             let names: Vec<_> = result.fields.iter().map(|field| Some(&field.name)).collect();
@@ -152,7 +155,9 @@ impl Session {
         while let Some(row) = self.next_row(result).await? {
             let values = row.iter().zip(&result.fields);
             let texts: Vec<_> = values
-                .map(|(value, field)| (!value.is_null()).then(|| values::text(value, field.kind)))
+                .map(|(value, field)| {
+                    (!value.is_null()).then(|| values::text(value, field.kind, &zone))
+                })
                 .collect();
             self.client.send(&CopyData::new(encode_line(&texts, options).into()))?;
             count += 1;

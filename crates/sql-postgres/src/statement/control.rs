@@ -104,8 +104,14 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Control> {
     }
     let name = setting_name(cursor)?;
     cursor.eat_any(&["TO", "="]);
-    if cursor.eat("DEFAULT") {
+    let is_zone = name == "timezone";
+    if cursor.eat("DEFAULT") || is_zone && cursor.eat("LOCAL") {
         return Ok(Control::Set(vec![(name, None)], scope));
+    }
+    if is_zone && cursor.eat("INTERVAL") {
+        let offset = format!("INTERVAL '{}'", cursor.value()?);
+        cursor.eat("HOUR TO MINUTE");
+        return Ok(Control::Set(vec![(name, Some(offset))], scope));
     }
     let mut values = vec![cursor.value()?];
     while cursor.eat(",") {

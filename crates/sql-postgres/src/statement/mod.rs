@@ -1,22 +1,18 @@
-//! Classifies a statement, and translates it to the SQL server's notations and names.
+//! Classifies a statement, and finds its sources.
 
 mod control;
 mod cursor;
 mod effect;
-mod labels;
-mod names;
-mod notations;
+mod resolved;
 
-use ottla_sql::parser::{TokenKind, check_size, tokenize};
+use ottla_sql::parser::{Token, TokenKind, check_size, tokenize};
 
 use crate::copy::CopyStatement;
 use crate::error::{Error, Result, SqlState};
 pub(crate) use control::Control;
 pub(crate) use cursor::Cursor;
 pub(crate) use effect::{Effect, command_tag};
-pub(crate) use labels::column_labels;
-pub(crate) use names::{Resolved, relation_columns, resolve, shown_name};
-pub(crate) use notations::translate;
+pub(crate) use resolved::{Resolved, relation_columns, resolve};
 
 /// The protocol counts parameters in 16 bits.
 const PARAMETERS_MAX: usize = u16::MAX as usize;
@@ -59,8 +55,13 @@ impl Statement {
         } else if let Some(copy) = CopyStatement::parse(text, Cursor::new(&tokens))? {
             Self::Copy(copy)
         } else {
-            Self::Sql(translate(text, &tokens) + ";")
+            Self::Sql(format!("{};", text_of(text, &tokens)))
         };
         Ok((statement, parameter_count))
     }
+}
+
+/// Returns the text from the first of some tokens to the last.
+pub(crate) fn text_of<'t>(text: &'t str, tokens: &[Token]) -> &'t str {
+    tokens.first().zip(tokens.last()).map_or("", |(first, last)| &text[first.bytes.0..last.bytes.1])
 }

@@ -2,6 +2,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use ottla_java::calendar::DAY_MS;
+use ottla_sql::datetime::Zone;
 use ottla_sql::datum::Datum;
 use ottla_sql::interval::Interval;
 use ottla_sql::text_form::{self, ELEMENTS_MAX};
@@ -12,12 +13,15 @@ use crate::types::{Scalar, WireType};
 
 /// PostgreSQL's epoch, 2000-01-01, in days since the Unix epoch.
 const EPOCH_DAYS: i32 = 10_957;
-const EPOCH_MS: i64 = EPOCH_DAYS as i64 * DAY_MS;
-const MICROSECONDS_PER_MS: i64 = 1000;
+const DAY_US: i64 = DAY_MS * 1000;
+const EPOCH_US: i64 = EPOCH_DAYS as i64 * DAY_US;
+/// The values that mean infinity, in the protocol and in a query.
+const INFINITE_DAYS: [i32; 2] = [i32::MIN, i32::MAX];
+const INFINITE_TIMES: [i64; 2] = [i64::MIN, i64::MAX];
 const JSONB_VERSION: u8 = 1;
 
 /// Appends a value that is not NULL.
-pub(super) fn encode(value: &Datum, kind: WireType, out: &mut BytesMut) -> Result<()> {
+pub(super) fn encode(value: &Datum, kind: WireType, zone: &Zone, out: &mut BytesMut) -> Result<()> {
     match value {
         Datum::Array(elements) if kind.is_array => {
             out.put_i32((!elements.is_empty()).into());
@@ -27,10 +31,11 @@ pub(super) fn encode(value: &Datum, kind: WireType, out: &mut BytesMut) -> Resul
                 out.put_i32(i32::try_from(elements.len()).unwrap_or(i32::MAX));
                 out.put_i32(1);
             }
-            let encode = |element| super::encode(element, kind.element(), Format::Binary, out);
+            let encode =
+                |element| super::encode(element, kind.element(), Format::Binary, zone, out);
             elements.iter().try_for_each(encode)
         }
-        _ => encode_scalar(value, kind, out).ok_or_else(|| {
+        _ => encode_scalar(value, kind, zone, out).ok_or_else(|| {
             let message = format!("{value} is out of range for type {}.", kind.title(-1));
             let is_number = kind.base.scalar == Scalar::Numeric;
             let code = if is_number {
@@ -44,16 +49,25 @@ pub(super) fn encode(value: &Datum, kind: WireType, out: &mut BytesMut) -> Resul
 }
 
 /// The column's type selects the encoding, because that is what the client expects.
-fn encode_scalar(value: &Datum, kind: WireType, out: &mut BytesMut) -> Option<()> {
-    let microseconds = |ms: i64| ms.checked_mul(MICROSECONDS_PER_MS);
+fn encode_scalar(value: &Datum, kind: WireType, zone: &Zone, out: &mut BytesMut) -> Option<()> {
     match (kind.base.scalar, value) {
         (_, Datum::Boolean(value)) => out.put_u8((*value).into()),
         (_, Datum::Bytes(bytes)) => out.put_slice(bytes),
+        (_, Datum::Date(days)) if INFINITE_DAYS.contains(days) => out.put_i32(*days),
         (_, Datum::Date(days)) => out.put_i32(days.checked_sub(EPOCH_DAYS)?),
-        (_, Datum::Time(ms)) => out.put_i64(microseconds((*ms).into())?),
-        (_, Datum::Timestamp(ms)) => out.put_i64(microseconds(ms.checked_sub(EPOCH_MS)?)?),
+        (_, Datum::Time(time_ms)) => out.put_i64(i64::from(*time_ms) * 1000),
+        (_, Datum::Timestamp(time_ms)) => {
+            out.put_i64(time_ms.checked_mul(1000)?.checked_sub(EPOCH_US)?)
+        }
+        (_, Datum::LocalTime(time_us)) => out.put_i64(*time_us),
+        (_, Datum::LocalTimestamp(time_us) | Datum::Timestamptz(time_us)) => {
+            let is_infinite = INFINITE_TIMES.contains(time_us);
+            out.put_i64(if is_infinite { *time_us } else { time_us.checked_sub(EPOCH_US)? });
+        }
+        (_, Datum::Real(number)) => out.put_f32(*number),
+        (Scalar::Int2, _) => out.put_i16(value.as_i64()?.try_into().ok()?),
         (_, Datum::Interval(interval)) => {
-            out.put_i64(microseconds(interval.ms)?);
+            out.put_i64(interval.us);
             out.put_i32(interval.days.try_into().ok()?);
             out.put_i32(interval.months.try_into().ok()?);
         }
@@ -66,7 +80,7 @@ fn encode_scalar(value: &Datum, kind: WireType, out: &mut BytesMut) -> Option<()
         }
         (scalar, _) => {
             out.extend((scalar == Scalar::Jsonb).then_some(JSONB_VERSION));
-            out.put_slice(text(value, kind).as_bytes());
+            out.put_slice(text(value, kind, zone).as_bytes());
         }
     }
     Some(())
@@ -75,8 +89,9 @@ fn encode_scalar(value: &Datum, kind: WireType, out: &mut BytesMut) -> Option<()
 pub(super) fn decode(mut bytes: &[u8], kind: WireType) -> Result<Datum> {
     let value = match (kind.base.scalar, bytes) {
         _ if kind.is_array => decode_array(&mut bytes, kind.element()),
-        (Scalar::Text | Scalar::Json, text) | (Scalar::Jsonb, [JSONB_VERSION, text @ ..]) => {
-            return parse::value(utf8(text)?, kind);
+        (Scalar::Text | Scalar::Char | Scalar::Json, text)
+        | (Scalar::Jsonb, [JSONB_VERSION, text @ ..]) => {
+            return parse::value(utf8(text)?, kind, &Zone::UTC);
         }
         (Scalar::Bytea, _) => return Ok(Datum::Bytes(Bytes::copy_from_slice(bytes))),
         (scalar, _) => decode_scalar(&mut bytes, scalar),
@@ -88,41 +103,35 @@ pub(super) fn decode(mut bytes: &[u8], kind: WireType) -> Result<Datum> {
 }
 
 fn decode_scalar(bytes: &mut &[u8], scalar: Scalar) -> Option<Datum> {
-    // The extreme values mean infinity.
-    let milliseconds = |bytes: &mut &[u8]| {
-        let microseconds =
-            bytes.try_get_i64().ok().filter(|us| ![i64::MIN, i64::MAX].contains(us))?;
-        Some(microseconds.div_euclid(MICROSECONDS_PER_MS))
+    let timestamp = |bytes: &mut &[u8]| match bytes.try_get_i64().ok()? {
+        infinite if INFINITE_TIMES.contains(&infinite) => Some(infinite),
+        time_us => time_us.checked_add(EPOCH_US),
     };
     Some(match scalar {
         Scalar::Boolean => Datum::Boolean(bytes.try_get_u8().ok()? != 0),
         Scalar::Int2 => Datum::Integer(bytes.try_get_i16().ok()?.into()),
         Scalar::Int4 => Datum::Integer(bytes.try_get_i32().ok()?),
         Scalar::Int8 => Datum::Bigint(bytes.try_get_i64().ok()?),
-        // The number has the digits that it would have in the text format.
-        Scalar::Float4 => Datum::Double(bytes.try_get_f32().ok()?.to_string().parse().ok()?),
+        Scalar::Float4 => Datum::Real(bytes.try_get_f32().ok()?),
         Scalar::Float8 => Datum::Double(bytes.try_get_f64().ok()?),
         Scalar::Numeric => Datum::Decimal(numeric::decode(bytes)?),
         Scalar::Uuid => Datum::string(text_form::uuid(bytes.try_get_u128().ok()?)),
-        Scalar::Date => {
-            let days = bytes.try_get_i32().ok().filter(|days| *days != i32::MIN)?;
-            Datum::Date(days.checked_add(EPOCH_DAYS)?)
-        }
+        Scalar::Date => Datum::Date(match bytes.try_get_i32().ok()? {
+            infinite if INFINITE_DAYS.contains(&infinite) => infinite,
+            days => days.checked_add(EPOCH_DAYS)?,
+        }),
         Scalar::Time => {
-            let ms = milliseconds(bytes).filter(|ms| (0..DAY_MS).contains(ms))?;
-            Datum::Time(ms.try_into().ok()?)
+            Datum::LocalTime(bytes.try_get_i64().ok().filter(|us| (0..=DAY_US).contains(us))?)
         }
-        Scalar::Timestamp | Scalar::TimestampWithZone => {
-            Datum::Timestamp(milliseconds(bytes)? + EPOCH_MS)
-        }
+        Scalar::Timestamp => Datum::LocalTimestamp(timestamp(bytes)?),
+        Scalar::TimestampWithZone => Datum::Timestamptz(timestamp(bytes)?),
         Scalar::Interval => {
-            let ms = milliseconds(bytes)?;
+            let us = bytes.try_get_i64().ok()?;
             let days = bytes.try_get_i32().ok()?.into();
             let months = bytes.try_get_i32().ok()?.into();
-            // Addition checks the range.
-            Datum::Interval(Interval { months, days, ms }.plus(Interval::default())?)
+            Datum::Interval(Interval { months, days, us })
         }
-        Scalar::Text | Scalar::Json | Scalar::Jsonb | Scalar::Bytea => return None,
+        Scalar::Text | Scalar::Char | Scalar::Json | Scalar::Jsonb | Scalar::Bytea => return None,
     })
 }
 

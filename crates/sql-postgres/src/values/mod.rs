@@ -8,6 +8,7 @@ mod print;
 mod tests;
 
 use bytes::{BufMut as _, BytesMut};
+use ottla_sql::datetime::Zone;
 use ottla_sql::datum::Datum;
 use ottla_sql::json::Json;
 use ottla_sql::parser::Parameter;
@@ -16,7 +17,7 @@ use ottla_sql::types::SqlType;
 use ottla_sql_server::connection::json_value;
 
 use crate::error::{Error, Result, SqlState};
-use crate::types::{Scalar, WireType};
+use crate::types::WireType;
 pub(crate) use print::text;
 
 /// The format of a parameter or a result column.
@@ -53,6 +54,7 @@ pub(crate) fn encode(
     value: &Datum,
     kind: WireType,
     format: Format,
+    zone: &Zone,
     out: &mut BytesMut,
 ) -> Result<()> {
     if value.is_null() {
@@ -62,8 +64,8 @@ pub(crate) fn encode(
     let start = out.len();
     out.put_i32(0);
     match format {
-        Format::Text => out.put_slice(text(value, kind).as_bytes()),
-        Format::Binary => binary::encode(value, kind, out)?,
+        Format::Text => out.put_slice(text(value, kind, zone).as_bytes()),
+        Format::Binary => binary::encode(value, kind, zone, out)?,
     }
     let length = i32::try_from(out.len() - start - size_of::<i32>())
         .map_err(|_| Error::new(SqlState::ProgramLimitExceeded, "A value is too large."))?;
@@ -72,26 +74,23 @@ pub(crate) fn encode(
 }
 
 /// Decodes the value of a parameter.
-pub(crate) fn decode(bytes: Option<&[u8]>, kind: WireType, format: Format) -> Result<Parameter> {
+pub(crate) fn decode(
+    bytes: Option<&[u8]>,
+    kind: WireType,
+    format: Format,
+    zone: &Zone,
+) -> Result<Parameter> {
     let value = match (bytes, format) {
         (None, _) => Datum::Null,
-        (Some(bytes), Format::Text) => parse::value(utf8(bytes)?, kind)?,
+        (Some(bytes), Format::Text) => parse::value(utf8(bytes)?, kind, zone)?,
         (Some(bytes), Format::Binary) => binary::decode(bytes, kind)?,
     };
     Ok(Parameter::Bound(kind.to_sql(), value))
 }
 
-/// Returns true for a `timestamp` parameter that would be another instant if its offset applied.
-pub(crate) fn ignores_offset(bytes: Option<&[u8]>, kind: WireType, format: Format) -> bool {
-    let read = |kind| parse::value(str::from_utf8(bytes?).ok()?, kind).ok();
-    format == Format::Text
-        && kind.base.scalar == Scalar::Timestamp
-        && read(kind) != read(kind.with_zone())
-}
-
-/// Reads a value for a column. An offset in a timestamp applies, as it does in SQL.
-pub(crate) fn parse_for_column(text: &str, kind: &SqlType) -> Result<Expr> {
-    let mut wire_type = WireType::from_sql(kind);
+/// Reads a value for a column.
+pub(crate) fn parse_for_column(text: &str, kind: &SqlType, zone: &Zone) -> Result<Expr> {
+    let wire_type = WireType::from_sql(kind);
     if kind.is_nested() && !wire_type.is_array {
         let json = Json::parse_exact(text).ok();
         return json.and_then(|json| json_value(&json, kind)).ok_or_else(|| {
@@ -99,14 +98,19 @@ pub(crate) fn parse_for_column(text: &str, kind: &SqlType) -> Result<Expr> {
             Error::new(SqlState::InvalidTextRepresentation, message)
         });
     }
-    if wire_type.base.scalar == Scalar::Timestamp {
-        wire_type = wire_type.with_zone();
+    if kind.has_date() {
+        parse::check_unambiguous_date(text, wire_type)?;
     }
-    Ok(Expr::constant(fit(parse::value(text, wire_type)?, kind)?, kind))
+    // The column decides about further digits and characters.
+    let unlimited = kind.with_microseconds().map_scalars(&str::to_owned, &|kind| match kind {
+        SqlType::Char(_) => SqlType::Char(0),
+        other => other.clone(),
+    });
+    Ok(Expr::constant(fit(parse::value(text, wire_type, zone)?, kind)?, &unlimited))
 }
 
 /// Converts a constant of an `INSERT` statement to its column's type, where only PostgreSQL would.
-pub(crate) fn assign(value: &Expr, kind: &SqlType) -> Result<Option<Expr>> {
+pub(crate) fn assign(value: &Expr, kind: &SqlType, zone: &Zone) -> Result<Option<Expr>> {
     let Some(constant) = constant(value) else { return Ok(None) };
     let wire_type = WireType::from_sql(kind);
     let is_converted = match (constant, kind) {
@@ -117,7 +121,6 @@ pub(crate) fn assign(value: &Expr, kind: &SqlType) -> Result<Option<Expr>> {
         (Datum::Bigint(_), SqlType::Integer) => true,
         (Datum::Double(_) | Datum::Decimal(_), SqlType::Integer | SqlType::Bigint) => true,
         (Datum::Double(_) | Datum::Decimal(_), SqlType::Decimal(..)) => true,
-        (Datum::Date(_), SqlType::Timestamp) | (Datum::Timestamp(_), SqlType::Date) => true,
         (Datum::Array(_), _) => wire_type.is_array,
         (Datum::Json(_) | Datum::Jsonb(_), _) => !kind.is_json(),
         _ => false,
@@ -125,13 +128,13 @@ pub(crate) fn assign(value: &Expr, kind: &SqlType) -> Result<Option<Expr>> {
     if !is_converted {
         return Ok(None);
     }
-    let text = text(constant, wire_type);
+    let text = text(constant, wire_type, zone);
     // A data frame stores the integers of a column with missing values as fractions.
     let integer = text.split_once('.').filter(|(_, fraction)| {
         matches!(kind, SqlType::Integer | SqlType::Bigint)
             && fraction.bytes().all(|digit| digit == b'0')
     });
-    parse_for_column(integer.map_or(&text, |(digits, _)| digits), kind).map(Some)
+    parse_for_column(integer.map_or(&text, |(digits, _)| digits), kind, zone).map(Some)
 }
 
 /// Returns the value of a literal, ignoring a cast that does not change it.

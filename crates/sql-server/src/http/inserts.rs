@@ -340,9 +340,12 @@ fn has_only_fields(value: &Json, kind: &SqlType) -> bool {
 fn fits(value: &Json, kind: &SqlType) -> bool {
     match (value, kind) {
         (Json::Null, _) | (Json::Boolean(_), SqlType::Boolean) => true,
+        (Json::Number(number), SqlType::Smallint) => number.parse::<i16>().is_ok(),
         (Json::Number(number), SqlType::Integer) => number.parse::<i32>().is_ok(),
         (Json::Number(number), SqlType::Bigint) => number.parse::<i64>().is_ok(),
-        (Json::Number(number), SqlType::Double) => number.parse().is_ok_and(f64::is_finite),
+        (Json::Number(number), SqlType::Real | SqlType::Double) => {
+            number.parse().is_ok_and(f64::is_finite)
+        }
         (_, SqlType::Json | SqlType::Jsonb) => true,
         (Json::Number(text) | Json::String(text), SqlType::Decimal(..) | SqlType::Numeric) => {
             Decimal::parse(text.trim()).is_some()
@@ -350,7 +353,7 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
         (Json::String(_), kind) => {
             kind.is_temporal()
                 || kind.is_text_in_ksqldb()
-                || matches!(kind, SqlType::String | SqlType::Bytes)
+                || matches!(kind, SqlType::String | SqlType::Char(_) | SqlType::Bytes)
         }
         (Json::Array(elements), SqlType::Array(kind)) => {
             elements.iter().all(|element| fits(element, kind))

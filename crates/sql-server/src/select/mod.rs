@@ -14,6 +14,8 @@ mod undeclared;
 mod views;
 mod warnings;
 
+use ottla_sql::parser::syntax::SelectItem;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +41,7 @@ use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
 pub(crate) use standard::{ScanProgress, is_intact};
 use undeclared::described_topics;
-pub(crate) use undeclared::{infer_sources, visible_topics};
+pub(crate) use undeclared::{infer_sources, infer_sources_for, visible_topics};
 use views::AwaitedViews;
 use warnings::Warning;
 
@@ -255,13 +257,26 @@ async fn plan(
     let is_unchanged = |column: &Column| !column.kind.any(&SqlType::is_text_in_ksqldb);
     let source = metastore.engine.catalog.sources.get(&query.from.name);
     let is_plain = source.is_some_and(|source| source.columns.iter().all(is_unchanged));
-    if uses_defaults && is_plain && is_quick_to_plan(query, text) {
+    if uses_defaults && is_plain && has_distinct_names(query) && is_quick_to_plan(query, text) {
         return Ok(metastore.engine.plan_select(query, requested, views)?);
     }
     let mut engine = metastore.engine.clone();
     session.apply_to(&mut engine);
     let query = query.clone();
     push::run_blocking(move || engine.plan_select(&query, requested, views)).await
+}
+
+/// Returns true if no two columns can have one name. The server's engine would number them.
+fn has_distinct_names(query: &Query) -> bool {
+    let mut names = BTreeSet::new();
+    query.items.len() == 1
+        || query.items.iter().all(|item| match item {
+            SelectItem::Expression(_, Some(name))
+            | SelectItem::Expression(Expr::Column(_, name, _), None) => {
+                names.insert(name.to_lowercase())
+            }
+            _ => false,
+        })
 }
 
 /// Returns true for a short query that only compares one source's columns with constants. Planning

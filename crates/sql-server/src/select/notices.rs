@@ -19,6 +19,7 @@ use crate::json::{object, strings, text};
 use crate::rights::revocation::Permit;
 use crate::server::Server;
 use crate::statements::Session;
+use ottla_sql::undeclared::TopicName;
 
 /// Messages of one line each.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +44,9 @@ pub(crate) async fn prepare(
     let unknown: Vec<_> = names.iter().copied().filter(|name| !is_inferred(name)).collect();
     // A query of an undeclared topic is never a pull query, so the requested language has no effect.
     let language = metastore.engine.language(query, Language::Postgresql);
-    let inferred = infer_sources_for(server, session, &unknown, language).await?;
+    let inferred =
+        infer_sources_for(server, session, &TopicName::all_in(&expanded, &unknown), language)
+            .await?;
     session.inferred.extend(inferred);
     let permit = Permit::for_query(server, session, query)?;
     let mut notices = Notices::for_inferred(&session.inferred);

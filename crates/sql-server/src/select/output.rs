@@ -97,7 +97,9 @@ impl Encoder {
                 // ksqlDB's client parses the schema, and requires the precision of a `DECIMAL`.
                 let declarable = |column: &Column| {
                     let kind = column.kind.for_ksqldb_clients();
-                    let kind = kind.replace(&|part| *part == SqlType::Numeric, &SqlType::Double);
+                    let kind = kind.map_scalars(&str::to_owned, &|part| {
+                        if *part == SqlType::Numeric { SqlType::Double } else { part.clone() }
+                    });
                     Column { kind, ..column.clone() }
                 };
                 let columns: Vec<_> = result.columns.iter().map(declarable).collect();

@@ -12,7 +12,7 @@ use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
 use ottla_sql::engine::{TopicFilter, TopicSize};
 use ottla_sql::rules::Language;
-use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
+use ottla_sql::undeclared::{InferredSource, TopicDescription, TopicName};
 
 use crate::error::{ApiError, SERVER_ERROR};
 use crate::rights::{self, Action, Rights};
@@ -27,21 +27,22 @@ pub(crate) async fn infer_sources(
     session: &Session,
     names: &[&str],
 ) -> Result<Vec<InferredSource>, ApiError> {
-    infer_sources_for(server, session, names, Language::Postgresql).await
+    let names: Vec<_> = names.iter().map(|name| TopicName { name, is_folded: false }).collect();
+    infer_sources_for(server, session, &names, Language::Postgresql).await
 }
 
 /// Like [`infer_sources`], with the types of a language.
-pub(super) async fn infer_sources_for(
+pub(crate) async fn infer_sources_for(
     server: &Server,
     session: &Session,
-    names: &[&str],
+    names: &[TopicName<'_>],
     language: Language,
 ) -> Result<Vec<InferredSource>, ApiError> {
     let metastore = server.metastore();
     let is_declared = |name: &str| {
         metastore.engine.catalog.type_name(name).is_some() || metastore.waiting.contains_key(name)
     };
-    let undeclared: Vec<_> = names.iter().copied().filter(|name| !is_declared(name)).collect();
+    let undeclared: Vec<_> = names.iter().copied().filter(|name| !is_declared(name.name)).collect();
     if undeclared.is_empty() {
         return Ok(Vec::new());
     }
@@ -50,7 +51,7 @@ pub(super) async fn infer_sources_for(
     session.apply_to(&mut engine);
     let mut sources = Vec::new();
     for name in undeclared {
-        let found = find_topic(name, topics.keys().map(String::as_str))?;
+        let found = name.find(topics.keys().map(String::as_str))?;
         let Some(topic) = found else { continue };
         rights::authorize(server, session, &engine, Action::ReadTopic(topic)).await?;
         check_readable(server, topic).await?;
@@ -60,7 +61,8 @@ pub(super) async fn infer_sources_for(
             replicas: topics[topic].replicas,
             is_compacted: is_compacted(server, topic).await?,
         };
-        sources.push(Box::pin(infer_source(server, &engine, name, description, language)).await?);
+        sources
+            .push(Box::pin(infer_source(server, &engine, name.name, description, language)).await?);
     }
     Ok(sources)
 }

@@ -308,8 +308,8 @@ pub(crate) fn topic_to_delete(statement: &Statement, engine: &Engine) -> Option<
     let source = engine.catalog.sources.get(statement.source()?).cloned();
     match statement {
         Statement::Drop { deletes_topic: true, .. } => source,
-        Statement::DropView { .. } => {
-            source.filter(|source| source.view.as_ref().is_some_and(|view| view.owns_topic))
+        Statement::Drop { .. } | Statement::DropView { .. } => {
+            source.filter(|source| source.owns_topic())
         }
         _ => None,
     }
@@ -382,7 +382,7 @@ async fn delete_topic(
             return Err(ApiError::new(BAD_STATEMENT, message));
         }
     }
-    if source.view.is_some() {
+    if source.has_whole_values() {
         topics::wait_until_deleted(&server, &source.format.topic).await;
     }
     let format = &source.format;

@@ -17,7 +17,7 @@ use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{Parameter, check_size, parse_script, parse_with_parameters};
+use ottla_sql::parser::{Context, Parameter, check_size, parse_script_in, parse_verbatim_in};
 use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 use ottla_sql::rules::{LANGUAGE_PROPERTY, Language};
 use ottla_sql::stored::{read_row, write_row};
@@ -251,11 +251,15 @@ impl Session {
     pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, ApiError> {
         let metastore = server.metastore();
         let mut types = metastore.engine.catalog.types.clone();
+        let context = Context {
+            language: self.requested_language(&metastore.engine),
+            relations: Some(&metastore.engine.catalog),
+            parameters: &self.parameters,
+        };
         let parsed = if self.substitutes_variables(server) {
-            parse_script(statements, &self.variables, &mut types)
+            parse_script_in(statements, &self.variables, &mut types, context)
         } else {
-            check_size(statements)
-                .and_then(|()| parse_with_parameters(statements, &mut types, &self.parameters))
+            check_size(statements).and_then(|()| parse_verbatim_in(statements, &mut types, context))
         };
         let parsed = parsed.map_err(|error| ApiError {
             code: BAD_STATEMENT,

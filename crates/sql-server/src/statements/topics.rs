@@ -71,6 +71,10 @@ pub(super) async fn ensure_topic(
         (Some(size), None) if source.view.is_some() && !has_run(plan, &existing) => {
             views::adopt(server, session, source, properties).await.map(|()| *size)
         }
+        // A queries file finds the topic of its table at each later start.
+        (Some(size), None) if source.rules.is_some() && server.log.is_some() => {
+            views::adopt(server, session, source, properties).await.map(|()| *size)
+        }
         (Some(size), None) => Ok(*size),
         (Some(size), Some(replaced))
             if let Some(view) = source.view.as_ref().filter(|_| !session.is_rebuild_checked) =>
@@ -226,7 +230,7 @@ async fn create_topic(
         SourceKind::Table => "compact",
     };
     let mut configs = BTreeMap::from([(CLEANUP_POLICY.to_owned(), policy.to_owned())]);
-    if source.view.is_some() {
+    if source.has_whole_values() {
         configs = views::configs(source, properties);
     } else if let Some(retention) = property(properties, "RETENTION_MS") {
         configs.insert(RETENTION.to_owned(), retention.to_string());

@@ -1,6 +1,6 @@
 //! `SHOW VIEWS`, `DESCRIBE` for a plain view, and the preparation of `CREATE VIEW`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,9 +18,11 @@ use super::statistics::TaskFigures;
 use super::{Session, list};
 use crate::error::ApiError;
 use crate::json::{field, number, object, strings, text};
-use crate::select::infer_sources;
+use crate::select::infer_sources_for;
 use crate::server::Server;
 use crate::views::{RunningView, describe_failures, offsets, skip_hint, with_inputs};
+use ottla_sql::rules::Language;
+use ottla_sql::undeclared::TopicName;
 
 /// `SHOW VIEWS` must work during an outage, and then leaves out what the brokers would provide.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +36,7 @@ pub(super) async fn infer_inputs(
     let metastore = server.metastore();
     let catalog = &metastore.engine.catalog;
     let mut created = BTreeSet::new();
-    let mut names = BTreeSet::new();
+    let mut names = BTreeMap::new();
     for command in statements {
         let Parsed::Statement(parsed) = command else { continue };
         let statement = match &parsed.statement {
@@ -43,14 +45,20 @@ pub(super) async fn infer_inputs(
         };
         if let Statement::CreateView(create) = statement {
             let query = catalog.expand_views(&create.query);
-            names.extend(query.sources().filter(|name| !created.contains(name)).map(str::to_owned));
+            let read: Vec<_> = query.sources().filter(|name| !created.contains(name)).collect();
+            names.extend(
+                TopicName::all_in(&query, &read)
+                    .iter()
+                    .map(|topic| (topic.name.to_owned(), topic.is_folded)),
+            );
         }
         if !matches!(statement, Statement::Drop { .. } | Statement::DropView { .. }) {
             created.extend(statement.source());
         }
     }
-    let names: Vec<_> = names.iter().map(String::as_str).collect();
-    session.view_inputs = infer_sources(server, session, &names).await?;
+    let names: Vec<_> =
+        names.iter().map(|(name, &is_folded)| TopicName { name, is_folded }).collect();
+    session.view_inputs = infer_sources_for(server, session, &names, Language::Postgresql).await?;
     Ok(())
 }
 
@@ -225,8 +233,8 @@ pub(super) async fn describe_plain(
     let mut engine = server.metastore().engine.clone();
     let name = view.definition.name.clone();
     let query: Query = engine.catalog.expand_views(&view.definition.query).into_owned();
-    let names: Vec<_> = query.sources().collect();
-    let view_inputs = infer_sources(server, session, &names).await?;
+    let names = TopicName::all_in(&query, &Vec::from_iter(query.sources()));
+    let view_inputs = infer_sources_for(server, session, &names, Language::Postgresql).await?;
     Session { view_inputs, ..session.clone() }.apply_to(&mut engine);
     let definition = view.definition.clone();
     let columns = tokio::task::block_in_place(|| engine.plain_view_columns(&definition))?;

@@ -2,10 +2,11 @@
 //!
 //! Keys are stored, so their canonical form must never change. At any depth, `-0.0` becomes `0.0`,
 //! every NaN becomes [`CANONICAL_NAN`], and a decimal gets the lowest scale that holds it exactly
-//! and is at least the scale of its type, or 0 in a `NUMERIC` or a `JSONB`. An interval becomes its length in milliseconds.
+//! and is at least the scale of its type, or 0 in a `NUMERIC` or a `JSONB`. An interval becomes its
+//! length, and a `CHAR` of any length loses its padding.
 
 use super::{IntegerKind, ValueRef, Vector};
-use crate::datum::Datum;
+use crate::datum::{Datum, unpadded};
 use crate::interval::Interval;
 use crate::numeric;
 use crate::stored::{self, tag};
@@ -57,7 +58,8 @@ pub(super) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec
     }
 }
 
-fn canonical(value: &Datum, kind: &SqlType) -> Datum {
+/// Returns the one form that all values equal to this one have in a key.
+pub(crate) fn canonical(value: &Datum, kind: &SqlType) -> Datum {
     match (value, kind) {
         (Datum::Double(number), _) => Datum::Double(canonical_double(*number)),
         (Datum::Decimal(number), SqlType::Decimal(_, scale)) => {
@@ -67,7 +69,11 @@ fn canonical(value: &Datum, kind: &SqlType) -> Datum {
         }
         (Datum::Decimal(number), SqlType::Numeric) => Datum::Decimal(numeric::trimmed(number)),
         (Datum::Jsonb(document), _) => Datum::jsonb(document.canonical()),
-        (Datum::Interval(length), _) => Datum::Interval(Interval::from_ms(length.length_ms())),
+        (Datum::Interval(length), _) => {
+            Datum::Interval(Interval::from_length_us(length.length_us()))
+        }
+        (Datum::Real(number), _) => Datum::Real(canonical_double((*number).into()) as f32),
+        (Datum::Char(text), SqlType::Char(0)) => Datum::Char(unpadded(text).into()),
         (Datum::Array(elements), SqlType::Array(kind)) => {
             Datum::array(elements.iter().map(|element| canonical(element, kind)))
         }

@@ -51,6 +51,9 @@ pub(super) fn convert(value: ValueRef<'_>, kind: &SqlType) -> Option<ValueRef<'s
         (ValueRef::Integer(Date, days), SqlType::Timestamp) => {
             ValueRef::Integer(Timestamp, days * DAY)
         }
+        (ValueRef::Integer(Date, days), SqlType::LocalTimestamp) if days.abs() < 1_000_000 => {
+            IntegerKind::LocalTimestamp.at_ms(days * DAY)
+        }
         (_, SqlType::Double) if is_exact_number => ValueRef::Double(as_double(value)?),
         (_, SqlType::Numeric) if is_exact_number => ValueRef::Decimal(as_decimal(value)?),
         (_, SqlType::Decimal(precision, scale)) if is_exact_number => {

@@ -19,6 +19,7 @@ use crate::datum::Row;
 use crate::rules::Collation;
 
 pub use builder::BatchBuilder;
+pub(crate) use encoding::canonical;
 pub use evaluate::evaluate;
 pub use sort_key::write_sort_value;
 pub use value::{IntegerKind, SmallDecimal, ValueRef};

@@ -2,13 +2,14 @@
 //!
 //! NULL is the byte 1, or 3 if it is the highest value. Any other value is the byte 2, followed by:
 //! - integers, booleans, times and lengths of intervals: 8 big-endian bytes with the sign bit inverted
-//! - doubles: the bits with the sign bit inverted, or with all bits inverted if the sign is negative
+//! - intervals in PostgreSQL's collation: the microseconds as such an integer of 16 bytes
+//! - doubles and `REAL` values, as doubles: the bits with the sign bit inverted, or with all bits inverted if the sign is negative
 //! - decimals: 0, 1 or 2 for negative, zero or positive. Unless the number is zero, the position of
 //!   the decimal point as an integer and the digits without trailing zeros as a string follow, both
 //!   inverted if the number is negative
 //! - strings: each UTF-8 byte plus 1 (plus 8 for `EE` and `EF` in UTF-16 order), and then 0
 //! - bytes: each byte, with `00` written as `00 FF`, and then `00 00`
-//! - JSON: its text as a string
+//! - JSON, and `CHAR` without its padding: the text as a string
 //! - JSONB: the rank of its type, and then a scalar's value, or the number of an array's elements
 //!   or an object's members as an integer, followed by the elements or the keys and values
 //! - nested values: the elements, the keys and values, or the fields, and then 0
@@ -18,7 +19,8 @@
 use ottla_java::decimal::Decimal;
 
 use super::ValueRef;
-use crate::datum::Datum;
+use super::encoding::canonical_double;
+use crate::datum::{Datum, unpadded};
 use crate::jsonb::Jsonb;
 use crate::rules::Collation;
 
@@ -50,10 +52,7 @@ pub(super) fn write(
     match value {
         ValueRef::Null => {}
         ValueRef::Integer(_, number) => write_integer(number, out),
-        ValueRef::Double(number) => {
-            let bits = number.to_bits().cast_signed();
-            write_integer(if bits < 0 { bits ^ i64::MAX } else { bits }, out);
-        }
+        ValueRef::Double(number) => write_double(number, out),
         ValueRef::Decimal(number) => {
             write_decimal(itoa::Buffer::new().format(number.unscaled), number.scale.into(), out);
         }
@@ -67,7 +66,12 @@ pub(super) fn write(
 
 fn write_other(value: &Datum, has_highest_nulls: bool, collation: Collation, out: &mut Vec<u8>) {
     match value {
+        Datum::Interval(length) if collation == Collation::Postgresql => {
+            out.extend_from_slice(&(length.length_us() ^ i128::MIN).to_be_bytes());
+        }
         Datum::Interval(length) => write_integer(length.length_ms(), out),
+        Datum::Real(number) => write_double(canonical_double((*number).into()), out),
+        Datum::Char(text) => write_string(unpadded(text), collation, out),
         Datum::Decimal(Decimal { unscaled, scale }) => {
             write_decimal(&unscaled.to_string(), *scale, out);
         }
@@ -123,10 +127,16 @@ fn write_list<'a>(
     collation: Collation,
     out: &mut Vec<u8>,
 ) {
+    let has_highest_nulls = has_highest_nulls || collation == Collation::Postgresql;
     for value in values {
         write(value.into(), false, has_highest_nulls, collation, out);
     }
     out.push(END);
+}
+
+fn write_double(number: f64, out: &mut Vec<u8>) {
+    let bits = number.to_bits().cast_signed();
+    write_integer(if bits < 0 { bits ^ i64::MAX } else { bits }, out);
 }
 
 fn write_integer(number: i64, out: &mut Vec<u8>) {

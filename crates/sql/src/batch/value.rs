@@ -16,7 +16,7 @@ pub enum ValueRef<'a> {
     Double(f64),
     Decimal(SmallDecimal),
     String(&'a str),
-    /// Bytes, an interval, a large decimal, a JSON document or a nested value.
+    /// Bytes, a `REAL`, a `CHAR`, an interval, a large decimal, a JSON document or a nested value.
     Other(&'a Datum),
 }
 
@@ -37,6 +37,9 @@ impl ValueRef<'_> {
             Self::Integer(IntegerKind::Date, number) => Datum::Date(number as i32),
             Self::Integer(IntegerKind::Time, number) => Datum::Time(number as i32),
             Self::Integer(IntegerKind::Timestamp, number) => Datum::Timestamp(number),
+            Self::Integer(IntegerKind::LocalTime, number) => Datum::LocalTime(number),
+            Self::Integer(IntegerKind::LocalTimestamp, number) => Datum::LocalTimestamp(number),
+            Self::Integer(IntegerKind::Timestamptz, number) => Datum::Timestamptz(number),
             Self::Double(number) => Datum::Double(number),
             Self::Decimal(number) => Datum::Decimal(number.into()),
             Self::String(text) => Datum::string(text),
@@ -56,12 +59,17 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
             Datum::Date(number) => Self::Integer(IntegerKind::Date, (*number).into()),
             Datum::Time(number) => Self::Integer(IntegerKind::Time, (*number).into()),
             Datum::Timestamp(number) => Self::Integer(IntegerKind::Timestamp, *number),
+            Datum::LocalTime(number) => Self::Integer(IntegerKind::LocalTime, *number),
+            Datum::LocalTimestamp(number) => Self::Integer(IntegerKind::LocalTimestamp, *number),
+            Datum::Timestamptz(number) => Self::Integer(IntegerKind::Timestamptz, *number),
             Datum::Double(number) => Self::Double(*number),
             Datum::Decimal(number) => {
                 SmallDecimal::from_decimal(number).map_or(Self::Other(value), Self::Decimal)
             }
             Datum::String(text) => Self::String(text),
             Datum::Bytes(_)
+            | Datum::Real(_)
+            | Datum::Char(_)
             | Datum::Interval(_)
             | Datum::Json(_)
             | Datum::Jsonb(_)
@@ -81,17 +89,46 @@ pub enum IntegerKind {
     Date,
     Time,
     Timestamp,
+    LocalTime,
+    LocalTimestamp,
+    Timestamptz,
 }
 
 impl IntegerKind {
-    pub(super) fn from_type(kind: &SqlType) -> Option<Self> {
+    /// Returns the number of a time's units in a millisecond.
+    #[inline]
+    pub(crate) fn units_per_ms(self) -> i64 {
+        if self.has_microseconds() { 1000 } else { 1 }
+    }
+
+    #[inline]
+    pub(crate) fn has_microseconds(self) -> bool {
+        matches!(self, Self::LocalTime | Self::LocalTimestamp | Self::Timestamptz)
+    }
+
+    /// Returns the millisecond that contains a time.
+    #[inline]
+    pub(crate) fn to_ms(self, time: i64) -> i64 {
+        if self.has_microseconds() { time.div_euclid(1000) } else { time }
+    }
+
+    /// Returns the time at the start of a millisecond.
+    #[inline]
+    pub(crate) fn at_ms(self, time_ms: i64) -> ValueRef<'static> {
+        ValueRef::Integer(self, time_ms.saturating_mul(self.units_per_ms()))
+    }
+
+    pub(crate) fn from_type(kind: &SqlType) -> Option<Self> {
         Some(match kind {
             SqlType::Boolean => Self::Boolean,
-            SqlType::Integer => Self::Integer,
+            SqlType::Smallint | SqlType::Integer => Self::Integer,
             SqlType::Bigint => Self::Bigint,
             SqlType::Date => Self::Date,
             SqlType::Time => Self::Time,
             SqlType::Timestamp => Self::Timestamp,
+            SqlType::LocalTime => Self::LocalTime,
+            SqlType::LocalTimestamp => Self::LocalTimestamp,
+            SqlType::Timestamptz => Self::Timestamptz,
             _ => return None,
         })
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{Catalog, Source};
 use crate::parser::syntax::{NamedQuery, Query};
 use crate::row_error::OnError;
+use crate::rules::Rules;
 use crate::stack::ensure_stack;
 
 /// A named subquery without state.
@@ -14,6 +15,8 @@ use crate::stack::ensure_stack;
 pub struct PlainView {
     /// The view as a `WITH` query.
     pub definition: NamedQuery,
+    /// The definition for the materialized views that release 0.4.0 has created.
+    pub earlier: Option<NamedQuery>,
     /// The text of the statement that created the view.
     pub statement: String,
 }
@@ -50,8 +53,13 @@ impl Catalog {
     /// Returns a query that has the definitions of the plain views that it reads, directly or not,
     /// at the start of its `WITH` clause.
     pub fn expand_views<'q>(&self, query: &'q Query) -> Cow<'q, Query> {
+        self.expand_views_for(query, Rules::Postgresql)
+    }
+
+    /// Like [`expand_views`](Self::expand_views), for a query that has these rules.
+    pub(crate) fn expand_views_for<'q>(&self, query: &'q Query, rules: Rules) -> Cow<'q, Query> {
         let mut definitions = Vec::new();
-        self.collect_definitions(query, &mut BTreeSet::new(), &mut definitions);
+        self.collect_definitions(query, rules, &mut BTreeSet::new(), &mut definitions);
         if definitions.is_empty() {
             return Cow::Borrowed(query);
         }
@@ -64,13 +72,17 @@ impl Catalog {
     fn collect_definitions<'c>(
         &'c self,
         query: &Query,
+        rules: Rules,
         visited: &mut BTreeSet<&'c str>,
         definitions: &mut Vec<&'c NamedQuery>,
     ) {
         for view in query.sources().filter_map(|name| self.plain_views.get(name)) {
-            let definition = &view.definition;
+            let earlier = view.earlier.as_ref().filter(|_| rules != Rules::Postgresql);
+            let definition = earlier.unwrap_or(&view.definition);
             if visited.insert(&definition.name) {
-                ensure_stack(|| self.collect_definitions(&definition.query, visited, definitions));
+                ensure_stack(|| {
+                    self.collect_definitions(&definition.query, rules, visited, definitions)
+                });
                 definitions.push(definition);
             }
         }

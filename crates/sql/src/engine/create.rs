@@ -8,13 +8,13 @@ use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::{Layout, codec};
 use crate::formats::{AVRO_LEGACY_BYTES, Format, FormatKind, SCHEMA_ID, avro, registered, support};
-use crate::parser::syntax::{Constraint, CreateSource, SourceKind, Watermark};
+use crate::parser::syntax::{ColumnRule, Constraint, CreateSource, SourceKind, Watermark};
 use crate::schemas::OUTAGE;
 use crate::time::Pattern;
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
 /// Default partition count and replication factor.
-const DEFAULT_SIZE: TopicSize = TopicSize { partitions: 1, replicas: 1 };
+pub(super) const DEFAULT_SIZE: TopicSize = TopicSize { partitions: 1, replicas: 1 };
 
 fn role(constraint: &Constraint) -> ColumnRole {
     match constraint {
@@ -58,6 +58,12 @@ impl Engine {
                 existing.kind.name()
             );
         }
+        if existing.rules.is_some() {
+            refuse!(
+                FeatureNotSupported,
+                "Cannot replace the table {name}, which owns its topic. Use ALTER TABLE or DROP TABLE."
+            );
+        }
         if existing.is_read_only {
             refuse!(
                 FeatureNotSupported,
@@ -89,6 +95,9 @@ impl Engine {
         if self.check_existing(kind, name, create.or_replace, create.if_not_exists)? {
             return Ok(StatementOutcome::Done);
         }
+        if create.rules.is_some() {
+            self.check_shown_name(name)?;
+        }
         let mut source = self.declared_source(create)?;
         if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replay())
             && let Err(error) = check_replacement(existing, &source)
@@ -112,7 +121,10 @@ impl Engine {
 
     /// Returns the stream or table that a statement declares.
     pub fn declared_source(&self, create: &CreateSource) -> Result<Source> {
-        self.declared_source_for_version(create, self.context.version)
+        match &create.rules {
+            Some(rules) => self.plain_table(create, rules),
+            None => self.declared_source_for_version(create, self.context.version),
+        }
     }
 
     fn declared_source_for_version(
@@ -179,6 +191,8 @@ impl Engine {
             timestamp,
             watermark_delay_ms: create.watermark.as_ref().map(|watermark| watermark.delay_ms),
             view: None,
+            rules: None,
+            has_exact_names: false,
             is_read_only: create.is_source,
             query: None,
             partitions: partitions.unwrap_or(size.partitions),
@@ -475,6 +489,7 @@ impl Engine {
                 );
             }
             changed.columns.push(Column::value(column, kind.clone()));
+            changed.rules.iter_mut().for_each(|rules| rules.push(ColumnRule::default()));
         }
         self.evolve_value_schema(&changed)?;
         self.catalog.sources.insert(name.to_owned(), Arc::new(changed));

@@ -43,9 +43,15 @@ impl Engine {
     pub fn language(&self, query: &Query, requested: Language) -> Language {
         match query.emit {
             Some(Emit::Changes | Emit::Final) => Language::Ksqldb,
-            None if self.is_pull_query(query) => requested,
+            None if self.is_pull_query(query.pull.as_deref().unwrap_or(query)) => requested,
             None | Some(Emit::Subscription { .. }) => Language::Postgresql,
         }
+    }
+
+    /// Returns the syntax tree that a `SELECT` has in its language.
+    pub fn in_its_language<'q>(&self, query: &'q Query, requested: Language) -> &'q Query {
+        let pull = query.pull.as_deref();
+        pull.filter(|_| self.language(query, requested) == Language::Ksqldb).unwrap_or(query)
     }
 
     /// Returns true if a query only selects from and filters one stream, one source table or one
@@ -74,7 +80,7 @@ impl Engine {
     ) -> Result<SelectPlan> {
         match self.language(query, requested) {
             Language::Ksqldb if query.emit.is_some() => Ok(SelectPlan::Push),
-            Language::Ksqldb => self.plan_pull(query),
+            Language::Ksqldb => self.plan_pull(self.in_its_language(query, requested)),
             Language::Postgresql if query.is_subscription() => {
                 let query = self.catalog.expand_views(query);
                 let plan = standard::plan_view(&query, &self.view_planner(), &[])?;

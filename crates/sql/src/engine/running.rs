@@ -52,7 +52,7 @@ impl Engine {
         if deletes_topic && source.is_read_only {
             refuse!(InsufficientPrivilege, "Cannot delete topic for read-only source: {name}");
         }
-        self.remove_source(&source, deletes_topic)
+        self.remove_source(&source, deletes_topic || source.owns_topic())
     }
 
     /// Rejects a view in a statement on a stream or table.

@@ -54,7 +54,7 @@ impl Engine {
             Some(replaced) if create.or_replace && named_topic(&create.properties).is_none() => {
                 replaced.format.topic.clone()
             }
-            _ => self.sink_topic(&create.name, &create.properties, overrides),
+            _ => self.sink_topic(&create.spelling, &create.properties, overrides),
         }
     }
 
@@ -185,6 +185,8 @@ impl Engine {
             timestamp: with_clause.timestamp(),
             watermark_delay_ms: None,
             view: None,
+            rules: None,
+            has_exact_names: false,
             is_read_only: false,
             query: Some(id.to_owned()),
             partitions: partitions.unwrap_or(first.partitions),

@@ -15,6 +15,7 @@ use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
 use crate::executor::{FAILURE_TOPIC_SUFFIX, PhysicalPlan, with_expiry};
 use crate::parser::syntax::{Query, SourceKind};
+use crate::parser::without_needless_quotes;
 use crate::rules::Rules;
 use crate::standard::Plan;
 use crate::standard::plan::{Operation, Scan};
@@ -159,7 +160,8 @@ impl Engine {
         let explanation = if sink.view.is_some() {
             let state =
                 lasting_state(&plan).map(|state| format!("\n{state}\n")).unwrap_or_default();
-            format!("{STANDARD_HEADING}\n{query:#}\n\nResult: {columns}\n{physical}{state}")
+            let query = without_needless_quotes(format!("{query:#}"));
+            format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}{state}")
         } else {
             format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}")
         };
@@ -221,10 +223,9 @@ fn identity(plan: &Plan) -> String {
 }
 
 /// Returns a query as release 0.4.0 printed it, which determines the topics of a query in a file.
-/// That release did not tell `||` from `CONCAT`, or a lowest NULL from the default.
+/// That release did not tell a lowest NULL from the default.
 fn earlier_text(query: &Query) -> String {
-    let text = query.to_string().replace("TEXTCAT(", "CONCAT(");
-    let text = text.replace(" DESC NULLS LAST", " DESC");
+    let text = query.to_string().replace(" DESC NULLS LAST", " DESC");
     let parts = text.split(" DESC NULLS FIRST").map(|part| part.replace(" NULLS FIRST", ""));
     parts.collect::<Vec<_>>().join(" DESC NULLS FIRST")
 }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::QueryChoices;
 use crate::catalog::Source;
+use crate::datetime::ZONE_SETTING;
 use crate::expression::Settings;
 use crate::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 use crate::rules::Rules;
@@ -28,7 +29,8 @@ pub(super) const KSQL_OUTPUT_TOPIC_NAME_PREFIX: &str = "ksql.output.topic.name.p
 
 /// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
 /// planned with. All other settings may change across restarts.
-const PLANNING_SETTINGS: [&str; 11] = [
+const PLANNING_SETTINGS: [&str; 12] = [
+    ZONE_SETTING,
     TABLE_FIRST,
     REPARTITION_SOURCES,
     REPARTITION_WINDOWS,

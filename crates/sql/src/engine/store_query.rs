@@ -12,12 +12,13 @@ use crate::datum::{Datum, Row};
 use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::executor::on_error;
 use crate::expression::{Scope, TypedExpr};
+use crate::names;
 use crate::parser::syntax::{Comparison, Expr, Query};
 use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
 use crate::row_error::OnError;
 use crate::rules::Language;
 use crate::standard::{Operation, Plan, Scan};
-use crate::types::{Column, SqlType};
+use crate::types::Column;
 
 /// Maximum number of key lookups. A query with more keys scans the table instead.
 const LOOKUPS_MAX: usize = 1000;
@@ -113,7 +114,8 @@ impl Engine {
     ) -> Option<PullQuery> {
         let (first, rest) = plan.nodes.split_first().filter(|_| query.has_pull_syntax())?;
         let Operation::Scan(scan) = &first.operation else { return None };
-        let source = &scan.source;
+        // The store has the types of the declaration.
+        let source = self.catalog.sources.get(&scan.source.name)?;
         let mut pull = self.scan_store(source)?;
         let filter = query.filter.as_ref();
         pull.keys =
@@ -126,8 +128,11 @@ impl Engine {
         if !is_stored {
             return None;
         }
+        let planner = self.finite_planner(Language::Postgresql);
+        let stored = source.row_columns();
+        let compiler = planner.compiler(&stored);
         let scanned = scan.columns.iter().zip(&first.columns);
-        let scanned = scanned.map(|(index, (_, kind))| TypedExpr::column(kind.clone(), *index));
+        let scanned = scanned.map(|(index, (_, kind))| compiler.retype_column(*index, kind, false));
         pull.steps.push(RowStep::Project(scanned.collect()));
         for node in rest {
             pull.steps.push(match &node.operation {
@@ -163,24 +168,38 @@ impl Engine {
         language: Language,
     ) -> Option<Vec<Row>> {
         let keys: Vec<_> = source.key().collect();
+        let position = |name: &str| {
+            let columns = source.visible_columns().map(|column| &column.name[..]);
+            let name = columns.clone().nth(names::find(name, columns)?)?;
+            keys.iter().position(|key| key.name == name)
+        };
         let planner = self.finite_planner(language);
         let constant = |expression: &Expr, key: &Column| {
             let typed = planner.compiler(&[]).compile_as(expression, &key.kind).ok()?;
             let value = typed.evaluate(&[]).ok()?;
             // Zero equals negative zero, and a double can equal several large integers.
-            let is_double = || {
-                let own = planner.compiler(&[]).compile(expression);
-                own.is_ok_and(|own| own.kind == Some(SqlType::Double))
-            };
+            let own_type = || planner.compiler(&[]).compile(expression).ok()?.kind;
             let equals_several_keys = match value {
                 Datum::Double(number) => number == 0.0,
-                Datum::Bigint(_) | Datum::Decimal(_) => is_double(),
+                Datum::Real(_) => true,
+                // A local time in a gap equals another local time.
+                Datum::LocalTimestamp(_) | Datum::Date(_) => {
+                    own_type().is_some_and(|own| own.has_zone())
+                }
+                Datum::Bigint(_) | Datum::Decimal(_) => {
+                    own_type().is_some_and(|own| own.is_floating())
+                }
                 _ => false,
             };
             (!equals_several_keys).then_some(value)
         };
+        let equal = |column: &Expr, value: &Expr| {
+            let Expr::Column(_, name, _) = column else { return None };
+            let index = position(name).filter(|_| !has_column(value))?;
+            Some(Constraint::from([(index, constant(value, keys[index])?)]))
+        };
         let mut rows: Vec<Row> = Vec::new();
-        for mut found in constraints(&keys, filter, &constant)? {
+        for mut found in constraints(filter, &equal)? {
             let row = (0..keys.len()).map(|index| found.remove(&index)).collect::<Option<_>>()?;
             if !rows.contains(&row) {
                 rows.push(row);
@@ -199,30 +218,20 @@ fn reads_pseudocolumn(scan: &Scan, stored: &[&str]) -> bool {
 }
 
 /// Returns the key column values that a condition requires, with one map per disjunct, or `None` if
-/// any key may match. `constant` evaluates an expression without columns as a value of a key column.
+/// any key may match. `equal` returns the constraint of an equality of a key column and a constant.
 fn constraints(
-    keys: &[&Column],
     filter: &Expr,
-    constant: &dyn Fn(&Expr, &Column) -> Option<Datum>,
+    equal: &dyn Fn(&Expr, &Expr) -> Option<Constraint>,
 ) -> Option<Vec<Constraint>> {
-    let equal = |column: &Expr, value: &Expr| {
-        let Expr::Column(_, name, _) = column else { return None };
-        let index = keys.iter().position(|key| key.name == *name).filter(|_| !has_column(value))?;
-        Some(Constraint::from([(index, constant(value, keys[index])?)]))
-    };
     let found = match filter {
-        Expr::And(left, right) => {
-            match (constraints(keys, left, constant), constraints(keys, right, constant)) {
-                (Some(left), Some(right)) if left.len() * right.len() <= LOOKUPS_MAX => {
-                    let pairs = left.iter().flat_map(|one| right.iter().map(move |two| (one, two)));
-                    pairs.filter_map(|(one, two)| merge_constraints(one, two)).collect()
-                }
-                (left, right) => left.or(right)?,
+        Expr::And(left, right) => match (constraints(left, equal), constraints(right, equal)) {
+            (Some(left), Some(right)) if left.len() * right.len() <= LOOKUPS_MAX => {
+                let pairs = left.iter().flat_map(|one| right.iter().map(move |two| (one, two)));
+                pairs.filter_map(|(one, two)| merge_constraints(one, two)).collect()
             }
-        }
-        Expr::Or(left, right) => {
-            [constraints(keys, left, constant)?, constraints(keys, right, constant)?].concat()
-        }
+            (left, right) => left.or(right)?,
+        },
+        Expr::Or(left, right) => [constraints(left, equal)?, constraints(right, equal)?].concat(),
         Expr::Compare(Comparison::Equal, left, right) => {
             vec![equal(left, right).or_else(|| equal(right, left))?]
         }

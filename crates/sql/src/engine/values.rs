@@ -1,14 +1,17 @@
 //! `INSERT INTO … VALUES`.
 
+use super::table::{is_default, table_row};
 use super::{Engine, InsertedRecord, TopicFilter, requested_language};
-use crate::catalog::Source;
+use crate::catalog::{Source, is_reserved};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Settings};
 use crate::formats::codec::{Layout, codec};
 use crate::formats::registered;
+use crate::names;
 use crate::parser::syntax::{Expr, SourceKind};
-use crate::types::{ColumnRole, SqlType};
+use crate::rules::{Language, Rules};
+use crate::types::{Column, ColumnRole, SqlType};
 
 impl Engine {
     fn insert_target(&self, name: &str) -> Result<&Source> {
@@ -56,74 +59,34 @@ impl Engine {
         if source.format.window.is_some() {
             refuse!("Cannot insert values into windowed {}!", source.kind.name());
         }
-        let is_writable = |role: &ColumnRole| matches!(role, ColumnRole::Key | ColumnRole::Value);
-        let all = source.columns.iter().filter(|column| is_writable(&column.role));
-        let names: Vec<_> = if columns.is_empty() {
-            all.clone().map(|column| column.name.clone()).collect()
+        let language = if source.rules.is_some() {
+            Language::Postgresql
         } else {
-            columns.to_vec()
+            requested_language(settings)
         };
-        if names.len() != values.len() && !columns.is_empty() {
-            refuse!(
-                "Failed to prepare statement: Expected number columns and values to match: {}, {}",
-                columns.len(),
-                values.len()
-            );
-        }
-        if names.len() != values.len() {
-            refuse!(
-                "Expected a value for each column. Expected Columns: {names:?}. Got {} values",
-                values.len()
-            );
-        }
+        let is_writable =
+            |column: &&Column| matches!(column.role, ColumnRole::Key | ColumnRole::Value);
+        let writable: Vec<_> = source.visible_columns().filter(is_writable).collect();
+        let (given, time) = given_values(&writable, columns, values, language)?;
+        let mut compiler = Compiler::new(&[], &self.functions, settings);
+        compiler.rules = language.rules();
         let mut timestamp = (self.function_context.now)();
-        let mut row: Vec<(String, Datum)> = Vec::new();
-        for (column, value) in names.iter().zip(values) {
-            let kind = match all.clone().find(|known| known.name == *column) {
-                Some(known) => known.kind.clone(),
-                None if column == "ROWTIME" => SqlType::Bigint,
-                None if ["ROWPARTITION", "ROWOFFSET"].contains(&&column[..]) => {
-                    refuse!("Inserting into column `{column}` is not allowed.")
-                }
-                None => refuse!(UndefinedColumn, "Column name {column} does not exist."),
-            };
-            if let Some(source) = first_qualifier(value) {
-                refuse!(
-                    "Failed to prepare statement: '{source}' is not a valid stream/table name or alias."
-                );
-            }
-            let mut compiler = Compiler::new(&[], &self.functions, settings);
-            compiler.rules = requested_language(settings).rules();
-            let value = compiler.evaluate_for_insert(value, column, &kind).map_err(|error| {
-                error.context(&format!("Failed to insert values into '{name}'. "))
-            })?;
-            match (column == "ROWTIME", value.as_i64()) {
-                (true, Some(time)) => timestamp = time,
-                _ => row.push((column.clone(), value)),
-            }
+        compiler.statement_time = Some(timestamp);
+        let failed =
+            |error: Error| error.context(&format!("Failed to insert values into '{name}'. "));
+        if let Some(time) = time {
+            let time =
+                compiler.evaluate_for_insert(time, "ROWTIME", &SqlType::Bigint).map_err(failed)?;
+            timestamp = time.as_i64().unwrap_or(timestamp);
         }
-        let part = |role: ColumnRole| -> (Vec<(String, SqlType)>, Row) {
-            let columns = source.columns.iter().filter(|column| column.role == role);
-            let value = |name: &str| {
-                row.iter().find(|(column, _)| column == name).map(|(_, value)| value.clone())
-            };
-            columns
-                .map(|column| {
-                    (
-                        (column.name.clone(), column.kind.clone()),
-                        value(&column.name).unwrap_or_default(),
-                    )
-                })
-                .unzip()
-        };
-        let (key_columns, key) = part(ColumnRole::Key);
-        let (value_columns, value) = part(ColumnRole::Value);
-        if source.kind == SourceKind::Table && key.iter().any(Datum::is_null) {
-            refuse!(
-                NotNullViolation,
-                "Failed to insert values into '{name}'. Value for primary key column(s) is required for tables"
-            );
+        let (key, value) = match &source.rules {
+            Some(rules) => table_row(&mut compiler, source, rules, &given),
+            None => declared_row(&mut compiler, source.kind, &writable, &given),
         }
+        .map_err(failed)?;
+        let pair = |column: &Column| (column.name.clone(), column.kind.clone());
+        let key_columns: Vec<_> = source.key().map(pair).collect();
+        let value_columns: Vec<_> = source.value().map(pair).collect();
         let format = &source.format;
         let write = |part: &str,
                      format: &crate::formats::Format,
@@ -157,6 +120,95 @@ impl Engine {
             timestamp,
         })
     }
+}
+
+/// Returns the value that a row of `VALUES` has for each column, and the one for `ROWTIME`.
+fn given_values<'v>(
+    writable: &[&Column],
+    names: &[String],
+    values: &'v [Expr],
+    language: Language,
+) -> Result<(Vec<Option<&'v Expr>>, Option<&'v Expr>)> {
+    if let Some(source) = values.iter().find_map(first_qualifier) {
+        refuse!(
+            "Failed to prepare statement: '{source}' is not a valid stream/table name or alias."
+        );
+    }
+    let known = writable.iter().map(|column| &column.name[..]);
+    let mut given = vec![None; writable.len()];
+    if names.is_empty() {
+        let is_short = values.len() < given.len() && language == Language::Ksqldb;
+        if is_short || values.len() > given.len() {
+            let names = Vec::from_iter(known);
+            refuse!(
+                "Expected a value for each column. Expected Columns: {names:?}. Got {} values",
+                values.len()
+            );
+        }
+        given.splice(..values.len(), values.iter().map(Some));
+        return Ok((given, None));
+    }
+    if names.len() != values.len() {
+        refuse!(
+            "Failed to prepare statement: Expected number columns and values to match: {}, {}",
+            names.len(),
+            values.len()
+        );
+    }
+    let mut time = None;
+    for (name, value) in names.iter().zip(values) {
+        let is_pseudocolumn = |pseudocolumn: &str| name.eq_ignore_ascii_case(pseudocolumn);
+        match names::find(name, known.clone()).filter(|_| !is_reserved(name)) {
+            Some(index) if given[index].is_none() => given[index] = Some(value),
+            Some(_) if language == Language::Ksqldb => {}
+            Some(_) => refuse!(DuplicateColumn, "The column {name} is listed twice."),
+            None if is_pseudocolumn("ROWTIME") => time = Some(value),
+            None if is_pseudocolumn("ROWPARTITION") || is_pseudocolumn("ROWOFFSET") => {
+                refuse!("Inserting into column `{name}` is not allowed.")
+            }
+            None => refuse!(UndefinedColumn, "Column name {name} does not exist."),
+        }
+    }
+    Ok((given, time))
+}
+
+/// Returns the key and the value of a row of a stream or table that ksqlDB's language has declared.
+fn declared_row(
+    compiler: &mut Compiler<'_>,
+    kind: SourceKind,
+    writable: &[&Column],
+    given: &[Option<&Expr>],
+) -> Result<(Row, Row)> {
+    let (mut key, mut row) = (Row::new(), Row::new());
+    for (column, given) in writable.iter().zip(given) {
+        let given = given.filter(|value| !is_default(value));
+        let value =
+            given.map(|value| compiler.evaluate_for_insert(value, &column.name, &column.kind));
+        let value = value.transpose()?.unwrap_or_default();
+        if column.role != ColumnRole::Key {
+            row.push(value);
+            continue;
+        }
+        if kind == SourceKind::Table && value.is_null() {
+            refuse!(NotNullViolation, "Value for primary key column(s) is required for tables");
+        }
+        let is_rounded = matches!(column.kind, SqlType::Time | SqlType::Timestamp)
+            && compiler.rules == Rules::Postgresql;
+        if let Some(given) = given.filter(|_| is_rounded && kind == SourceKind::Table)
+            && compiler
+                .evaluate_time(given, &column.kind)?
+                .as_i64()
+                .is_some_and(|time_us| time_us % 1000 != 0)
+        {
+            refuse!(
+                DatetimeFieldOverflow,
+                "The primary key {} holds milliseconds, but the value has more digits. Round it.",
+                column.name
+            );
+        }
+        key.push(value);
+    }
+    Ok((key, row))
 }
 
 /// Returns the first source qualifier in an expression. Inserted values cannot refer to a source.

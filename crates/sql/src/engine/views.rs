@@ -4,6 +4,7 @@
 //! with standard SQL's expressions and exactly-once processing. `standard::views` rejects a view
 //! that cannot be maintained. `catalog::views` expands a plain view into a `WITH` query.
 
+mod earlier_records;
 mod earlier_rules;
 pub(super) mod notices;
 mod replacement;
@@ -41,20 +42,27 @@ impl Engine {
         if self.keeps_existing(create)? {
             return Ok(StatementOutcome::Done);
         }
+        self.check_shown_name(&create.name)?;
         if create.is_materialized {
             return self.create_materialized(create).map(Box::new).map(StatementOutcome::Query);
         }
-        let definition = NamedQuery {
+        let named = |create: &CreateView| NamedQuery {
             name: create.name.clone(),
             columns: create.columns.clone(),
             query: create.query.clone(),
             location: create.query.location,
             is_view: true,
         };
+        let earlier = create.earlier.as_deref().map(named);
+        // A stored view stays readable if only the grammar of its release accepts it.
+        let is_only_earlier =
+            create.query.refusal.is_some() && self.view_rules() != Rules::Postgresql;
+        let definition =
+            earlier.clone().filter(|_| is_only_earlier).unwrap_or_else(|| named(create));
         if !self.is_replay() {
             self.check_plain(&definition)?;
         }
-        let view = PlainView { definition, statement: format!("{text};") };
+        let view = PlainView { definition, earlier, statement: format!("{text};") };
         let view = Arc::new(view);
         if !self.is_replay() {
             self.check_plain_readers(&view)?;
@@ -150,7 +158,14 @@ impl Engine {
         Ok(plan.result().columns[..plan.selected].iter().enumerate().map(column).collect())
     }
 
-    fn create_materialized(&mut self, create: &CreateView) -> Result<PersistentQuery> {
+    /// Returns the syntax tree that the rules of the current statement's view apply to.
+    fn under_view_rules<'c>(&self, create: &'c CreateView) -> &'c CreateView {
+        let earlier = create.earlier.as_deref();
+        earlier.filter(|_| self.view_rules() != Rules::Postgresql).unwrap_or(create)
+    }
+
+    fn create_materialized(&mut self, written: &CreateView) -> Result<PersistentQuery> {
+        let create = self.under_view_rules(written);
         // In a queries file, a view keeps its ID when other statements are added or removed.
         let is_fixed = self.is_headless && !self.catalog.sources.contains_key(&create.name);
         let number = if is_fixed { 0 } else { self.next_query_number };
@@ -163,7 +178,10 @@ impl Engine {
                 create.name
             );
         }
-        let plan = self.plan_resolved(&resolved, &create.columns)?;
+        let mut plan = self.plan_resolved(&resolved, &create.columns)?;
+        if let Some(replaced) = self.catalog.sources.get(&create.name) {
+            self.keep_earlier_records(&mut plan, replaced);
+        }
         let sink = self.view_sink(create, &plan, &id, resolved.inferred.clone())?;
         if self.view_rules() == Rules::Postgresql {
             plan.check_grace_periods()?;
@@ -174,7 +192,7 @@ impl Engine {
         let prepared = self.prepare_standard(&id, &resolved.query, plan)?;
         self.register_schemas(&sink)?;
         let query = self.build_standard(id, &resolved.query, prepared, &sink)?;
-        self.register_view(&query.id, &resolved, &sink);
+        self.register_view(&query.id, written, &resolved, &sink);
         let size = TopicSize { partitions: sink.partitions, replicas: sink.replicas };
         self.topics.entry(sink.format.topic.clone()).or_insert(size);
         self.catalog.sources.insert(create.name.clone(), Arc::new(sink));
@@ -185,30 +203,42 @@ impl Engine {
     pub(super) fn restore_view(
         &mut self,
         id: String,
-        create: &CreateView,
+        written: &CreateView,
         sink: &Source,
         layout: Option<&StandardLayout>,
     ) -> Result<PersistentQuery> {
+        let create = self.under_view_rules(written);
         let incomplete = || Error::new("The stored plan does not describe a materialized view.");
         let (view, layout) = sink.view.as_ref().zip(layout).ok_or_else(incomplete)?;
         self.remove_replaced_query(&sink.name);
         let resolved = self.resolve(&create.query, &view.inferred);
-        let plan = self.plan_resolved(&resolved, &create.columns)?;
+        let mut plan = self.plan_resolved(&resolved, &create.columns)?;
+        self.keep_earlier_records(&mut plan, sink);
         let restored = self.restore_standard(&id, plan, layout)?;
         let query = self.build_standard(id, &resolved.query, restored, sink)?;
-        self.register_view(&query.id, &resolved, sink);
+        self.register_view(&query.id, written, &resolved, sink);
         Ok(query)
     }
 
     /// Completes the registration of a view's query, in place of the query that it replaces.
-    fn register_view(&mut self, id: &str, resolved: &ResolvedQuery, sink: &Source) {
+    fn register_view(
+        &mut self,
+        id: &str,
+        written: &CreateView,
+        resolved: &ResolvedQuery,
+        sink: &Source,
+    ) {
         self.remove_replaced_query(&sink.name);
         let is_inferred = |name: &&str| resolved.inferred.iter().any(|topic| topic.name == *name);
         let has_earlier_rules = self.view_rules() == Rules::Standard;
         let running = self.running.get_mut(id).expect("a query is registered when it is built");
         running.has_earlier_rules = has_earlier_rules;
         if has_earlier_rules {
-            running.note = earlier_rules::note(sink, &resolved.query, &self.functions);
+            running.note = earlier_rules::note(
+                sink,
+                &resolved.catalog.expand_views(&written.query),
+                &self.functions,
+            );
         }
         running.reads =
             resolved.names().filter(|name| !is_inferred(name)).map(str::to_owned).collect();
@@ -230,7 +260,7 @@ impl Engine {
     fn resolve(&self, query: &Query, inferred: &[Arc<Source>]) -> ResolvedQuery {
         let mut catalog = self.catalog.clone();
         catalog.sources.extend(inferred.iter().map(|topic| (topic.name.clone(), topic.clone())));
-        let query = catalog.expand_views(query).into_owned();
+        let query = catalog.expand_views_for(query, self.view_rules()).into_owned();
         ResolvedQuery { query, catalog, inferred: inferred.to_vec() }
     }
 

@@ -99,7 +99,7 @@ impl TimestampReader {
     #[inline]
     fn parse(&self, value: ValueRef<'_>) -> Extracted {
         match (value, &self.pattern) {
-            (ValueRef::Integer(_, time), _) => Ok(time),
+            (ValueRef::Integer(kind, time), _) => Ok(kind.to_ms(time)),
             (ValueRef::String(text), Some(pattern)) => {
                 time::parse(pattern.as_ref()?, text, &self.environment.zone)
             }

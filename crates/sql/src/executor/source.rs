@@ -17,12 +17,14 @@ use crate::environment::serdes::{CodecSerde, split_key, windowed};
 use crate::environment::{
     DefaultTime, ExtraColumn, QueryEnvironment, RecordParts, TimestampReader,
 };
+use crate::expression::cast::convert_by;
 use crate::formats::codec::CodecRef;
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::location_of;
 use crate::processing_errors::{ProcessingError, RecordLocation};
 use crate::row::RowValue;
 use crate::row_error::UNREADABLE;
+use crate::rules::Rules;
 use crate::standard::plan::{Scan, SkippedTimes};
 use crate::types::SqlType;
 
@@ -39,6 +41,8 @@ pub(crate) struct SourceReader {
     /// The type of each of the source's row columns, or `None` if the column is not needed.
     types: Vec<Option<SqlType>>,
     value_count: usize,
+    /// The positions and types of the columns whose fields the query has in lowercase.
+    renamed: Vec<(usize, SqlType)>,
     /// The needed columns that are not part of the value, with their indexes.
     extra_columns: Vec<(usize, ExtraColumn)>,
     reads_null_values: bool,
@@ -82,8 +86,13 @@ impl SourceReader {
         let used_values = (0..value_count).map(is_needed).collect();
         let key_codec = source.has_key().then(|| environment.key_codec(source)).transpose()?;
         let window = source.format.window;
+        let renamed = scan.columns.iter().enumerate().filter_map(|(position, index)| {
+            let kind = types.get(*index)?.as_ref().filter(|_| fails_rows)?;
+            Some((position, source.shown_type(kind))).filter(|(_, shown)| shown != kind)
+        });
         Ok(Self {
             scan: scan.clone(),
+            renamed: renamed.collect(),
             reads_null_values: source.kind == SourceKind::Table || is_needed(types.len()),
             types,
             value_count,
@@ -166,6 +175,9 @@ impl SourceReader {
             None => Arc::new(Vector::from_booleans(origins.iter().map(has_value))),
         };
         let mut columns: Vec<_> = self.scan.columns.iter().map(column).collect();
+        for (position, kind) in &self.renamed {
+            columns[*position] = Arc::new(with_renamed_fields(&columns[*position], kind));
+        }
         if is_table && self.fails_rows {
             causes.resize(weights.len());
             columns.push(Arc::new(causes));
@@ -359,6 +371,15 @@ pub(super) fn metadata(record: &InputRecord) -> RecordMetadata {
 /// Returns a record's location for the processing log.
 pub(super) fn locate(record: &InputRecord) -> RecordLocation {
     location_of(&metadata(record))
+}
+
+fn with_renamed_fields(values: &Vector, kind: &SqlType) -> Vector {
+    let mut renamed = Vector::with_capacity(kind, values.len());
+    for row in 0..values.len() {
+        let value = convert_by(&values.get(row), kind, Rules::Postgresql);
+        renamed.push(value.expect("the types differ only in the case of their fields"));
+    }
+    renamed
 }
 
 fn resize(vectors: &mut [Option<Vector>], rows: usize) {

@@ -90,13 +90,28 @@ fn logical(base: &str, name: &str, logical: &str) -> Json {
     ])
 }
 
+fn in_microseconds(logical: &str, connect: Option<&str>) -> Json {
+    let members = [("type", "long"), ("logicalType", logical)].into_iter();
+    let members = members.chain(connect.map(|name| ("connect.name", name)));
+    Json::object(members.map(|(name, value)| (name, json::text(value))))
+}
+
 fn type_json(kind: &SqlType, name: &str) -> Json {
     match kind {
         SqlType::Boolean => json::text("boolean"),
         SqlType::Integer => json::text("int"),
         SqlType::Bigint => json::text("long"),
         SqlType::Double => json::text("double"),
-        SqlType::String | SqlType::Interval => json::text("string"),
+        SqlType::Smallint => {
+            Json::object([("type", json::text("int")), ("connect.type", json::text("int16"))])
+        }
+        SqlType::Real => json::text("float"),
+        SqlType::LocalTime => in_microseconds("time-micros", Some("io.debezium.time.MicroTime")),
+        SqlType::LocalTimestamp => {
+            in_microseconds("local-timestamp-micros", Some("io.debezium.time.MicroTimestamp"))
+        }
+        SqlType::Timestamptz => in_microseconds("timestamp-micros", None),
+        SqlType::String | SqlType::Char(_) | SqlType::Interval => json::text("string"),
         SqlType::Uuid => Json::object([
             ("type", json::text("string")),
             ("connect.name", json::text("io.debezium.data.Uuid")),

@@ -10,6 +10,7 @@ use ottla_java::decimal::Decimal;
 
 use super::codec::{ADDED_COLUMNS, Codec, read_despite_encoding};
 use super::{DELIMITER, Format, FormatKind, exact};
+use crate::datetime::record_text;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, refuse};
 use crate::time;
@@ -197,6 +198,9 @@ fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
         SqlType::Timestamp => {
             Datum::Timestamp(text.parse().ok().or_else(|| time::parse_timestamp(text))?)
         }
+        _ if kind.has_microseconds() => {
+            exact::time_from_text(text, kind, |kind| parse(text, kind))?
+        }
         _ => exact::convert(&Datum::string(text), kind).ok()?,
     })
 }
@@ -206,7 +210,7 @@ fn format_value(value: &Datum) -> String {
         Datum::Null => String::new(),
         Datum::Date(number) | Datum::Time(number) => number.to_string(),
         Datum::Timestamp(number) => number.to_string(),
-        other => other.to_string(),
+        other => record_text(other).unwrap_or_else(|| other.to_string()),
     }
 }
 

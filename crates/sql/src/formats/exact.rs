@@ -1,18 +1,35 @@
 //! Conversions between a record's values and a column's type. Unlike `CAST`, they never wrap,
 //! truncate or round: a value that does not fit is an error, and its record is skipped. The
-//! exceptions are a decimal or text in a `DOUBLE` column, and a timestamp in a `DATE` column.
+//! exceptions are a decimal or text in a floating-point column, and a time in a coarser type.
 
 use ottla_java::decimal::Decimal;
 
-use crate::datum::Datum;
+use crate::datetime::read_record_text;
+use crate::datum::{Datum, unpadded};
 use crate::expression::cast;
 use crate::numeric;
+use crate::text_form::parse_real;
 use crate::time::DAY;
 use crate::types::SqlType;
 
 /// Converts a scalar to a column's type, or any value to a string.
 pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
     let converted = match (to, value) {
+        _ if to.has_microseconds() => microseconds(value, to),
+        (_, Datum::LocalTime(time_us)) => {
+            return convert(&Datum::Time((time_us / 1000) as i32), to);
+        }
+        (_, Datum::LocalTimestamp(time_us) | Datum::Timestamptz(time_us)) => {
+            return convert(&Datum::Timestamp(time_us.div_euclid(1000)), to);
+        }
+        (SqlType::Smallint, _) => integer::<i16>(value).map(|number| Datum::Integer(number.into())),
+        (SqlType::Real, Datum::String(text)) => parse_real(text.trim()).map(Datum::Real),
+        (SqlType::Real, _) => to_f32(value).map(Datum::Real),
+        (SqlType::Char(length @ 1..), Datum::String(text))
+            if unpadded(text).chars().count() > *length as usize =>
+        {
+            None
+        }
         (SqlType::Integer, _) => integer(value).map(Datum::Integer),
         (SqlType::Bigint, _) => integer(value).map(Datum::Bigint),
         (SqlType::Decimal(precision, scale), _) => {
@@ -35,6 +52,48 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
         _ => return cast::convert(value, to),
     };
     converted.ok_or_else(|| format!("Cannot convert '{value}' to {to} without changing it"))
+}
+
+/// Converts a value to one of PostgreSQL's times. It accepts what ksqlDB's time accepts, so a plain
+/// number has milliseconds.
+fn microseconds(value: &Datum, to: &SqlType) -> Option<Datum> {
+    let time_us = match value {
+        Datum::String(text) if let Some(time_us) = read_record_text(text, to) => time_us,
+        Datum::LocalTimestamp(time_us) | Datum::Timestamptz(time_us) if to.has_date() => *time_us,
+        Datum::LocalTime(time_us) if !to.has_date() => *time_us,
+        _ => return widen(&convert(value, &to.for_ksqldb_clients()).ok()?, to),
+    };
+    Some(Datum::from_microseconds(time_us, to))
+}
+
+/// Reads a time from the text of a record. `in_ms` reads it as ksqlDB's type.
+pub(super) fn time_from_text(
+    text: &str,
+    kind: &SqlType,
+    in_ms: impl FnOnce(&SqlType) -> Option<Datum>,
+) -> Option<Datum> {
+    let is_number = || text.parse::<f64>().is_ok();
+    match read_record_text(text, kind).filter(|_| !is_number()) {
+        Some(time_us) => Some(Datum::from_microseconds(time_us, kind)),
+        None => widen(&in_ms(&kind.for_ksqldb_clients())?, kind),
+    }
+}
+
+fn widen(time: &Datum, to: &SqlType) -> Option<Datum> {
+    Some(Datum::from_microseconds(time.as_i64()?.checked_mul(1000)?, to))
+}
+
+/// Returns the value of a record's time. Only one with microseconds has PostgreSQL's type.
+pub(super) fn record_time(time_us: i64, kind: &SqlType) -> Option<Datum> {
+    let has_microseconds = time_us % 1000 != 0;
+    match kind {
+        SqlType::LocalTime if !(0..=DAY * 1000).contains(&time_us) => None,
+        SqlType::LocalTime if !has_microseconds && let Some(time) = time(time_us / 1000) => {
+            Some(time)
+        }
+        _ if kind.has_date() && !has_microseconds => Some(Datum::Timestamp(time_us / 1000)),
+        _ => Some(Datum::from_microseconds(time_us, kind)),
+    }
 }
 
 /// Converts a number or a numeric string to an integer type that holds it exactly.
@@ -106,6 +165,7 @@ fn double(value: &Datum) -> Option<Datum> {
 pub(super) fn to_f64(value: &Datum) -> Option<f64> {
     match value {
         Datum::Double(number) => Some(*number),
+        Datum::Real(number) => Some((*number).into()),
         Datum::String(text) => parse_double(text)?.as_f64(),
         other => double(other)?.as_f64(),
     }

@@ -10,6 +10,7 @@ use ottla_registry::schema::SchemaType;
 
 use super::protobuf::{COLLECTION, LIST_VALUE};
 use crate::error::{Result, refuse};
+use crate::rules::Language;
 use crate::types::Columns;
 use crate::types::SqlType;
 use crate::version::PlanVersion;
@@ -29,7 +30,16 @@ const DEFAULT_PRECISION: u32 = 64;
 
 /// Returns the type of a schema's values, or `None` if SQL has no type for them.
 pub fn root_type(model: &Model, version: PlanVersion) -> Result<Option<SqlType>> {
-    let mut mapper = Mapper { model, version, ancestors: Vec::new(), type_count: 0 };
+    root_type_in(model, version, Language::Ksqldb)
+}
+
+/// Like [`root_type`]. PostgreSQL's language also has types for times with microseconds.
+pub(crate) fn root_type_in(
+    model: &Model,
+    version: PlanVersion,
+    language: Language,
+) -> Result<Option<SqlType>> {
+    let mut mapper = Mapper { model, version, language, ancestors: Vec::new(), type_count: 0 };
     let (root, _) = model.unwrap_nullable(model.root());
     match model.kind(root) {
         // A message's fields become columns even if the message is a logical type.
@@ -45,6 +55,7 @@ pub fn root_type(model: &Model, version: PlanVersion) -> Result<Option<SqlType>>
 struct Mapper<'a> {
     model: &'a Model,
     version: PlanVersion,
+    language: Language,
     /// The types that enclose the current type.
     ancestors: Vec<TypeId>,
     /// The number of types so far.
@@ -95,6 +106,18 @@ impl Mapper<'_> {
     /// Returns the SQL type for a logical type that ksqlDB recognizes in the model's format.
     fn logical(&self, declared: &Type) -> Option<SqlType> {
         let logical = declared.logical?;
+        let is_exact = |unit| unit != TimeUnit::Nanoseconds;
+        match logical.meaning {
+            _ if self.language == Language::Ksqldb => {}
+            Meaning::Date => return Some(SqlType::Date),
+            Meaning::Time(unit) if is_exact(unit) => return Some(SqlType::LocalTime),
+            Meaning::Timestamp(unit) if is_exact(unit) => return Some(SqlType::Timestamptz),
+            Meaning::LocalTimestamp(unit) if is_exact(unit) => {
+                return Some(SqlType::LocalTimestamp);
+            }
+            Meaning::ZonedTimestamp => return Some(SqlType::Timestamptz),
+            _ => {}
+        }
         let is_recognized = match (self.model.format(), logical.vocabulary) {
             (SchemaType::Avro, Vocabulary::Avro) => matches!(
                 (logical.meaning, &declared.kind),

@@ -211,7 +211,18 @@ fn type_schema(kind: &SqlType) -> Json {
         SqlType::Integer => simple("integer", "int32"),
         SqlType::Bigint => simple("integer", "int64"),
         SqlType::Double => simple("number", "float64"),
-        SqlType::String | SqlType::Interval | SqlType::Uuid => simple("string", "string"),
+        SqlType::Smallint => simple("integer", "int16"),
+        SqlType::Real => simple("number", "float32"),
+        SqlType::Timestamptz => Json::object([
+            ("type", json::text("string")),
+            ("title", json::text("io.debezium.time.ZonedTimestamp")),
+        ]),
+        SqlType::String
+        | SqlType::Char(_)
+        | SqlType::Interval
+        | SqlType::Uuid
+        | SqlType::LocalTime
+        | SqlType::LocalTimestamp => simple("string", "string"),
         SqlType::Numeric => Json::object([("type", json::text("number"))]),
         // Any value but null, which is the other branch.
         SqlType::Json | SqlType::Jsonb => {

@@ -26,7 +26,8 @@ use super::codec::{Codec, read_despite_encoding};
 use super::exact;
 use super::infer::{are_union_fields, union_field_index};
 use crate::batch::{ValueRef, Vector};
-use crate::datum::{Datum, Row, heap_bytes};
+use crate::datetime::record_text;
+use crate::datum::{Datum, Row, heap_bytes, widened};
 use crate::json::Json;
 use crate::types::SqlType;
 use crate::{numeric, time};
@@ -268,7 +269,13 @@ fn value_to_json(value: &Datum) -> Json {
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => Json::Number(value.to_string()),
         Datum::Date(number) | Datum::Time(number) => Json::Number(number.to_string()),
         Datum::Timestamp(number) => Json::Number(number.to_string()),
-        Datum::String(_) | Datum::Bytes(_) | Datum::Interval(_) => Json::String(value.to_string()),
+        Datum::Real(number) => Json::Double(widened(*number)),
+        Datum::LocalTime(_) | Datum::LocalTimestamp(_) | Datum::Timestamptz(_) => {
+            record_text(value).map_or(Json::Null, Json::String)
+        }
+        Datum::String(_) | Datum::Char(_) | Datum::Bytes(_) | Datum::Interval(_) => {
+            Json::String(value.to_string())
+        }
         Datum::Json(_) | Datum::Jsonb(_) => documents::embedded(value),
         Datum::Array(elements) => Json::Array(elements.iter().map(value_to_json).collect()),
         Datum::Map(entries) => Json::Object(
@@ -429,13 +436,23 @@ impl<'a> Reader<'a> {
             }
             (SqlType::Numeric, _) => numeric::checked(self.number(value)?).ok().map(Datum::Decimal),
             (SqlType::Json | SqlType::Jsonb, _) => documents::read(value, kind),
-            (SqlType::Uuid | SqlType::Interval, Json::String(text)) => {
+            (SqlType::Smallint, _) => {
+                exact::convert(&Datum::Bigint(self.integer(value)?), kind).ok()
+            }
+            (
+                SqlType::Uuid | SqlType::Interval | SqlType::Char(_) | SqlType::Real,
+                Json::String(text),
+            )
+            | (SqlType::Real, Json::Number(text)) => {
                 exact::convert(&Datum::string(text), kind).ok()
             }
             (SqlType::Bytes, Json::String(text)) => {
                 STANDARD.decode(text).ok().map(|bytes| Datum::Bytes(bytes.into()))
             }
             (SqlType::Date | SqlType::Time | SqlType::Timestamp, _) => instant(value, kind),
+            (_, Json::Number(text) | Json::String(text)) if kind.has_microseconds() => {
+                exact::time_from_text(text, kind, |kind| instant(value, kind))
+            }
             _ => None,
         }
     }
@@ -453,11 +470,17 @@ impl JsonTarget for Branch<'_> {
     fn shape(&self) -> JsonShape<'_, Self> {
         match self.0 {
             SqlType::Boolean => JsonShape::Boolean,
-            SqlType::Integer | SqlType::Bigint => JsonShape::Integer,
-            SqlType::Date | SqlType::Time | SqlType::Timestamp => JsonShape::Integer,
-            SqlType::Double => JsonShape::Double,
+            SqlType::Smallint | SqlType::Integer | SqlType::Bigint => JsonShape::Integer,
+            SqlType::Date
+            | SqlType::Time
+            | SqlType::Timestamp
+            | SqlType::LocalTime
+            | SqlType::LocalTimestamp
+            | SqlType::Timestamptz => JsonShape::Integer,
+            SqlType::Real | SqlType::Double => JsonShape::Double,
             SqlType::Decimal(..) | SqlType::Numeric => JsonShape::Decimal,
             SqlType::String
+            | SqlType::Char(_)
             | SqlType::Interval
             | SqlType::Uuid
             | SqlType::Json

@@ -72,6 +72,12 @@ pub fn infer(
     }
 }
 
+/// Returns the type that PostgreSQL's language has for the values of an Avro schema.
+pub(crate) fn avro_type(schema: &RegisteredSchema) -> Result<Option<SqlType>> {
+    let model = Model::from_avro(&avro::parse(schema).map_err(Error::new)?);
+    super::infer::root_type_in(&model, PlanVersion::LATEST, crate::rules::Language::Postgresql)
+}
+
 /// Rejects fields whose names would be identical in uppercase, because only one of them could be
 /// read.
 pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Column name resolution.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_java::similar::nearest;
@@ -7,6 +8,7 @@ use ottla_java::similar::nearest;
 use super::{Columns, PlanVersion, QueryChoices};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
 use crate::error::{Error, Result, SqlState, refuse};
+use crate::names;
 use crate::parser::Names;
 use crate::parser::syntax::{Expr, Location};
 
@@ -113,12 +115,34 @@ impl NameResolver {
         }
     }
 
-    /// Gives unknown names their standard meanings.
+    /// Gives unknown names their standard meanings, or the only spelling that differs in case.
     fn reinterpret(&self, expression: &Expr) -> Expr {
         let Ok(replaced) = expression.replace::<std::convert::Infallible>(&mut |part| {
-            Ok(part.reinterpreted(self).map(|other| self.reinterpret(&other)))
+            let other = part.reinterpreted(self).map(|other| self.reinterpret(&other));
+            Ok(other.or_else(|| self.respelled(part)))
         });
         replaced
+    }
+
+    fn respelled(&self, column: &Expr) -> Option<Expr> {
+        let Expr::Column(source, name, location) = column else { return None };
+        let spelling = |name: &String, known: BTreeSet<&str>| {
+            let index = names::find(name, known.iter().copied())
+                .filter(|_| !name.contains(char::is_lowercase));
+            index.and_then(|index| known.into_iter().nth(index)).unwrap_or(name).to_owned()
+        };
+        let aliases = || self.sources.iter().map(|aliased| &aliased.alias[..]).collect();
+        let source = source.as_ref().map(|source| spelling(source, aliases()));
+        let sources = self
+            .sources
+            .iter()
+            .filter(|aliased| source.as_ref().is_none_or(|source| aliased.alias == *source));
+        let columns = sources.flat_map(|aliased| &aliased.columns).map(|(name, _)| &name[..]);
+        let name = spelling(
+            name,
+            columns.chain(self.synthetic.as_deref()).chain(WINDOW_COLUMNS).collect(),
+        );
+        Some(Expr::Column(source, name, *location))
     }
 
     /// Qualifies every column in an expression with its source. `clause` is used in error messages.

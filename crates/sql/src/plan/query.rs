@@ -85,6 +85,14 @@ impl Planner<'_> {
         if source.view.is_some() {
             refuse!("{} is a materialized view, which a ksqlDB statement cannot read.", from.name);
         }
+        if source.rules.is_some() {
+            refuse!(
+                FeatureNotSupported,
+                "{} has PostgreSQL's types, which a ksqlDB statement cannot read. Use SELECT without EMIT, \
+        SUBSCRIBE or CREATE MATERIALIZED VIEW.",
+                from.name
+            );
+        }
         let columns = source.row_columns();
         Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
     }

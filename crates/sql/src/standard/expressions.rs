@@ -8,12 +8,17 @@ use crate::datum::Datum;
 use crate::parser::syntax::{Comparison, Expr};
 
 /// Functions that return a different value on each call without arguments.
-const VOLATILE_FUNCTIONS: [&str; 8] = [
+const VOLATILE_FUNCTIONS: [&str; 13] = [
+    "CLOCK_TIMESTAMP",
     "CURRENT_DATE",
     "CURRENT_TIME",
     "GEN_RANDOM_UUID",
+    "LOCALTIME",
+    "LOCALTIMESTAMP",
     "NOW",
     "RANDOM",
+    "STATEMENT_TIMESTAMP",
+    "TRANSACTION_TIMESTAMP",
     "UNIX_DATE",
     "UNIX_TIMESTAMP",
     "UUID",
@@ -138,6 +143,11 @@ pub(super) fn is_same(left: &Expr, right: &Expr) -> bool {
         expression.visit(&mut |part| {
             if let Expr::Literal(value) = part {
                 literals.push((std::mem::discriminant(value), value.to_string()));
+            } else if let Expr::Interval(length, location) = part
+                && location.is_folded
+            {
+                // In PostgreSQL's language, a day is not always 24 hours.
+                literals.push((std::mem::discriminant(&Datum::Null), format!("{length:?}")));
             }
         });
         literals

@@ -15,12 +15,16 @@ use super::plan::{
 };
 use super::{error_at, unsupported};
 use crate::catalog::Source;
+use crate::datetime::{Zone, session_zone};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
+use crate::interval::Interval;
 use crate::parser::syntax::{Expr, JoinType, Location, SourceKind, WindowKind, Within};
+use crate::parser::without_needless_quotes;
 use crate::planner::Planner;
+use crate::rules::Rules;
 use crate::types::Columns;
 use crate::types::SqlType;
 
@@ -62,6 +66,8 @@ pub(super) struct Column {
     pub qualifier: Option<String>,
     pub kind: SqlType,
     pub role: Role,
+    /// Whether the values are the milliseconds of a record's time or of its window.
+    pub is_record_time: bool,
 }
 
 /// The planner's knowledge of a column's values.
@@ -289,6 +295,28 @@ impl<'p> Graph<'p> {
         self.form == QueryForm::Relational
     }
 
+    /// Returns false for a stored query that keeps the names and types of an earlier release.
+    pub fn is_postgresql(&self) -> bool {
+        self.planner.rules == Rules::Postgresql
+    }
+
+    /// Returns the name that the query's language has for one of Ottla's own columns.
+    pub fn folded(&self, name: &str) -> String {
+        if self.is_postgresql() { name.to_lowercase() } else { name.to_owned() }
+    }
+
+    pub fn zone(&self) -> Zone {
+        session_zone(self.planner.settings)
+            .ok()
+            .filter(|_| self.is_postgresql())
+            .unwrap_or(Zone::UTC)
+    }
+
+    /// Returns true if an interval moves an instant differently than it does in UTC.
+    pub fn depends_on_zone(&self, length: Interval) -> bool {
+        length.months != 0 && !self.zone().is_utc() || length.days != 0 && !self.zone().is_fixed()
+    }
+
     /// Returns true if an expression must not be evaluated for rows that the query's text excludes.
     pub fn fails_rows(&self) -> bool {
         self.planner.rules.fails_rows()
@@ -316,7 +344,13 @@ impl<'p> Graph<'p> {
     }
 
     pub fn add_column(&mut self, label: impl Into<String>, kind: SqlType, role: Role) -> ColumnId {
-        self.columns.push(Column { label: label.into(), qualifier: None, kind, role });
+        self.columns.push(Column {
+            label: label.into(),
+            qualifier: None,
+            kind,
+            role,
+            is_record_time: false,
+        });
         self.columns.len() - 1
     }
 
@@ -457,6 +491,11 @@ impl<'p> Graph<'p> {
         }
         let mut compiler = self.planner.compiler(columns);
         compiler.memory_limit = MemoryLimit::STANDARD;
+        if self.is_postgresql() {
+            compiler.record_times = (0..layout.len())
+                .filter(|index| self.columns[layout[*index]].is_record_time)
+                .collect();
+        }
         Ok(Scalar { typed: compiler.compile(&named)?, text: self.text(expression) })
     }
 
@@ -486,7 +525,8 @@ impl<'p> Graph<'p> {
 
     /// Formats an expression for messages and `EXPLAIN`.
     pub fn text(&self, expression: &Expr) -> String {
-        self.labeled(expression).to_string()
+        let text = self.labeled(expression).to_string();
+        if self.is_postgresql() { without_needless_quotes(text) } else { text }
     }
 
     /// Replaces an expression's columns with their labels, for printing.

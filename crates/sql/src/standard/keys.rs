@@ -286,7 +286,7 @@ fn join_keys(
 fn equated_column(graph: &Graph<'_>, operand: Operand) -> ColumnId {
     match (&graph.columns[operand.column].kind, &graph.columns[operand.converted].kind) {
         (SqlType::Bigint | SqlType::Decimal(16.., _) | SqlType::Numeric, SqlType::Double)
-        | (SqlType::String, _) => operand.converted,
+        | (SqlType::String | SqlType::Char(_) | SqlType::LocalTimestamp, _) => operand.converted,
         _ => operand.column,
     }
 }

@@ -51,7 +51,13 @@ fn derive_relational_timing(
     match &relation.step {
         Step::Windows { windows, .. } => {
             let column = windows.time.column;
-            if !matches!(graph.columns[column].kind, SqlType::Timestamp | SqlType::Bigint) {
+            if !matches!(
+                graph.columns[column].kind,
+                SqlType::Timestamp
+                    | SqlType::Timestamptz
+                    | SqlType::LocalTimestamp
+                    | SqlType::Bigint
+            ) {
                 let construct = format!(
                     "{} by {}, which is neither a TIMESTAMP nor a BIGINT,",
                     windows.kind.function_name(),

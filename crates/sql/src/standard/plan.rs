@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use crate::batch::IntegerKind;
 pub use crate::batch::SortKey;
 use crate::catalog::Source;
 use crate::error::Error;
@@ -88,7 +89,11 @@ impl Plan {
 
     /// Returns true if the result's rows are identified by an [`Operation::NumberCopies`].
     pub fn has_opaque_key(&self) -> bool {
-        matches!(self.result().operation, Operation::NumberCopies)
+        self.nodes
+            .iter()
+            .rev()
+            .take(2)
+            .any(|node| matches!(node.operation, Operation::NumberCopies))
     }
 
     /// Returns the source of each scan, in the order of the query's text.
@@ -192,12 +197,14 @@ impl TimeColumn {
     }
 }
 
-/// The windows of `TUMBLE`, `HOP` or `SESSION`. Both bounds are `TIMESTAMP`, and the end is
+/// The windows of `TUMBLE`, `HOP` or `SESSION`. Both bounds are whole milliseconds, and the end is
 /// exclusive. A hopping window can start before the epoch, and a session ends a gap after its last row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
     pub kind: WindowKind,
     pub time: TimeColumn,
+    /// The type of both bounds.
+    pub bounds: IntegerKind,
 }
 
 /// Two rows match only if the right time minus the left time is within these inclusive bounds.

@@ -49,7 +49,7 @@ pub(super) fn lay_out(
     }
     let (mut names, columns): (Vec<_>, Vec<_>) =
         selection.visible().map(|field| (field.name.clone(), field.column)).unzip();
-    if graph.form != QueryForm::Ksqldb {
+    if graph.form != QueryForm::Ksqldb && !may_repeat_names(graph) {
         number_repeated_names(&mut names);
     }
     let mut result = ResultLayout {
@@ -84,6 +84,11 @@ pub(super) fn lay_out(
     };
     result.check_columns(graph, location)?;
     Ok(result)
+}
+
+/// Returns true for a client of PostgreSQL's protocol, which identifies columns by position.
+fn may_repeat_names(graph: &Graph<'_>) -> bool {
+    graph.planner.keeps_types && !graph.is_continuous()
 }
 
 /// Appends `_1`, `_2` and so on to repeated names, because clients identify columns by name.
@@ -150,7 +155,7 @@ impl ResultLayout {
         let partly_selected = keys.preferred(graph, &self.columns).filter(|_| is_persistent);
         let key = keys.alternatives.iter().find(is_selected).or(partly_selected);
         let Some(key) = key.filter(|key| key.iter().all(is_serializable)) else {
-            self.opaque_key = Some(self.unused_name(CONSTANT_KEY));
+            self.opaque_key = Some(self.unused_name(graph, CONSTANT_KEY));
             return None;
         };
         let mut key = key.clone();
@@ -161,7 +166,7 @@ impl ResultLayout {
         let mut positions = BTreeSet::new();
         for column in key {
             positions.insert(keys.position(column, &self.columns).unwrap_or_else(|| {
-                self.names.push(self.unused_name(&graph.columns[column].label));
+                self.names.push(self.unused_name(graph, &graph.columns[column].label));
                 self.columns.push(column);
                 self.columns.len() - 1
             }));
@@ -170,10 +175,15 @@ impl ResultLayout {
     }
 
     /// Returns a name for a hidden column that every format accepts.
-    fn unused_name(&self, label: &str) -> String {
-        let base = if is_plain_name(label) && !is_reserved(label) { label } else { "KEY" };
+    fn unused_name(&self, graph: &Graph<'_>, label: &str) -> String {
+        let label = if graph.is_postgresql() { label.to_uppercase() } else { label.to_owned() };
+        let base = graph.folded(if is_plain_name(&label) && !is_reserved(&label) {
+            &label
+        } else {
+            "KEY"
+        });
         let numbered = (1..usize::MAX).map(|number| format!("{base}_{number}"));
-        let mut names = std::iter::once(base.to_owned()).chain(numbered);
+        let mut names = std::iter::once(base.clone()).chain(numbered);
         names.find(|name| !self.names.contains(name)).expect("some numbered name is unused")
     }
 
@@ -225,7 +235,7 @@ impl ResultLayout {
     fn check_columns(&self, graph: &Graph<'_>, location: Location) -> Result<()> {
         let mut seen = BTreeSet::new();
         for (name, column) in self.names.iter().zip(&self.columns).take(self.selected) {
-            let message = if !seen.insert(name) {
+            let message = if !seen.insert(name) && !may_repeat_names(graph) {
                 format!("Duplicate column name in the result: `{name}`. Rename one with AS.")
             } else if graph.is_continuous() && is_reserved(name) {
                 format!(

@@ -17,6 +17,10 @@ const CANDIDATES_MAX: usize = 16;
 pub(super) struct JoinTimes<'t> {
     pub left: &'t Timing,
     pub right: &'t Timing,
+    /// The time columns that have microseconds. Bounds apply to their milliseconds.
+    pub fine: &'t BTreeSet<ColumnId>,
+    /// Whether every day has 24 hours in the query's time zone.
+    pub has_fixed_days: bool,
 }
 
 /// The range of a right time column minus a left one.
@@ -24,6 +28,8 @@ struct Constraint {
     left: ColumnId,
     right: ColumnId,
     difference: Span,
+    /// Whether the range also implies the term.
+    is_exact: bool,
 }
 
 impl JoinTimes<'_> {
@@ -54,7 +60,8 @@ impl JoinTimes<'_> {
         let right = bounds.right.column;
         let is_implied = |constraint: Constraint| {
             let Span { low, high } = self.translate(&constraint, left, right);
-            self.left.times[&left].origin == self.left.times[&constraint.left].origin
+            constraint.is_exact
+                && self.left.times[&left].origin == self.left.times[&constraint.left].origin
                 && self.right.times[&right].origin == self.right.times[&constraint.right].origin
                 && low <= i128::from(bounds.lower_ms)
                 && high >= i128::from(bounds.upper_ms)
@@ -83,19 +90,35 @@ impl JoinTimes<'_> {
     }
 
     fn constraint(self, operator: Comparison, first: &Expr, second: &Expr) -> Option<Constraint> {
+        let is_day = |part: &Expr| matches!(part, Expr::Interval(length, _) if length.days != 0);
+        if !self.has_fixed_days && (first.any(&is_day) || second.any(&is_day)) {
+            return None;
+        }
+        let ([added, subtracted], constant) = difference(first, second)?;
+        let is_exact = !self.fine.contains(&added) && !self.fine.contains(&subtracted);
+        let step = i128::from(is_exact);
         let accepted = match operator {
             Comparison::Equal => Span::exactly(0),
-            Comparison::Less => Span { high: -1, ..Span::ALL },
+            Comparison::Less => Span { high: -step, ..Span::ALL },
             Comparison::LessOrEqual => Span { high: 0, ..Span::ALL },
-            Comparison::Greater => Span { low: 1, ..Span::ALL },
+            Comparison::Greater => Span { low: step, ..Span::ALL },
             Comparison::GreaterOrEqual => Span { low: 0, ..Span::ALL },
             Comparison::NotEqual | Comparison::Distinct | Comparison::NotDistinct => return None,
         };
-        let ([added, subtracted], constant) = difference(first, second)?;
         let constant = Span::exactly(constant);
         let orientations = [
-            Constraint { left: subtracted, right: added, difference: accepted - constant },
-            Constraint { left: added, right: subtracted, difference: constant - accepted },
+            Constraint {
+                left: subtracted,
+                right: added,
+                difference: accepted - constant,
+                is_exact,
+            },
+            Constraint {
+                left: added,
+                right: subtracted,
+                difference: constant - accepted,
+                is_exact,
+            },
         ];
         orientations.into_iter().find(|one| {
             self.left.times.contains_key(&one.left) && self.right.times.contains_key(&one.right)

@@ -1,8 +1,8 @@
 //! Writes the statement that declares an inferred stream or table.
 
-use crate::catalog::Source;
-use crate::parser::quoted;
+use crate::catalog::{Source, is_reserved};
 use crate::parser::syntax::SourceKind;
+use crate::parser::{is_plain_name, quoted};
 use crate::types::{Column, ColumnRole, SqlType};
 
 pub(super) fn statement(source: &Source) -> String {
@@ -27,8 +27,16 @@ pub(super) fn statement(source: &Source) -> String {
     )
 }
 
-fn field(name: &str, kind: &SqlType) -> String {
-    format!("{} {}", quoted(name), type_text(kind))
+/// Writes a name. A lowercase one needs no quotes, because the column is then shown in lowercase.
+pub(super) fn name(name: &str) -> String {
+    let is_plain = !name.contains(char::is_uppercase)
+        && is_plain_name(&name.to_uppercase())
+        && !is_reserved(&name.to_uppercase());
+    if is_plain { name.to_owned() } else { quoted(name) }
+}
+
+fn field(field: &str, kind: &SqlType) -> String {
+    format!("{} {}", name(field), type_text(kind))
 }
 
 /// Unlike the type's `Display`, this quotes field names only where necessary, and escapes them.

@@ -9,11 +9,12 @@ use ottla_registry::schema::SchemaType;
 use ottla_registry::schema::protobuf::ProtobufSchema;
 
 use super::ValueLayout;
-use super::names::{KEY_COLUMN, VALUE_COLUMN, columns_for_schema};
+use super::names::{KEY_COLUMN, VALUE_COLUMN, columns_for_schema, own_name};
 use super::sample::{Payloads, SchemaUse};
 use crate::error::{Error, Result};
-use crate::formats::registered::{check_distinct, infer, uppercase_fields};
+use crate::formats::registered::{avro_type, check_distinct, infer, uppercase_fields};
 use crate::formats::{FULL_SCHEMA_NAME, Format, FormatKind, INFERRED_SCHEMA_ID, support};
+use crate::rules::Language;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, Columns, SqlType};
 use crate::version::PlanVersion;
@@ -33,6 +34,7 @@ pub(super) fn key(
     topic: &str,
     keys: &Payloads,
     schemas: &dyn Schemas,
+    language: Language,
 ) -> Result<Option<(FormatKind, SqlType)>> {
     let subject = format!("{topic}-key");
     // A large BIGINT can look like a schema ID. Neither such keys nor absent keys should make a
@@ -48,7 +50,8 @@ pub(super) fn key(
     if !candidate.format_kind().can_unwrap() {
         return Ok(as_bytes);
     }
-    let column = Column::key(KEY_COLUMN, with_folded_fields(candidate.root_type()?));
+    let column =
+        Column::key(KEY_COLUMN, with_folded_fields(candidate.type_in(language)?, language));
     if support::check_key(&[&column]).is_err() {
         return Ok(as_bytes);
     }
@@ -60,12 +63,15 @@ pub(super) fn value(
     topic: &str,
     values: &Payloads,
     schemas: &dyn Schemas,
+    language: Language,
 ) -> Result<Option<ValueLayout>> {
     let candidates = find_candidates(&format!("{topic}-value"), values, schemas)?;
     let Some((first, others)) = candidates.split_first() else { return Ok(None) };
-    let (columns, is_unwrapped) = match first.root_type()? {
-        SqlType::Struct(fields) => (combined_columns(fields, others)?, false),
-        other => (vec![(VALUE_COLUMN.to_owned(), with_folded_fields(other))], true),
+    let (columns, is_unwrapped) = match first.type_in(language)? {
+        SqlType::Struct(fields) => (combined_columns(fields, others, language)?, false),
+        other => {
+            (vec![(own_name(VALUE_COLUMN, language), with_folded_fields(other, language))], true)
+        }
     };
     let kind = first.format_kind();
     let origin = format!("{kind}, from the schema registry");
@@ -120,20 +126,24 @@ fn find_candidates(
 }
 
 /// Returns the columns for one schema's fields, and for the further fields of the other schemas.
-fn combined_columns(mut fields: Columns, others: &[Candidate]) -> Result<Columns> {
+fn combined_columns(
+    mut fields: Columns,
+    others: &[Candidate],
+    language: Language,
+) -> Result<Columns> {
     for other in others {
-        let SqlType::Struct(mut added) = other.root_type()? else { continue };
+        let SqlType::Struct(mut added) = other.type_in(language)? else { continue };
         added.retain(|(name, _)| !fields.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)));
         fields.extend(added);
     }
-    let columns = columns_for_schema(fields).into_iter();
-    Ok(columns.map(|(name, kind)| (name, with_folded_fields(kind))).collect())
+    let columns = columns_for_schema(fields, language).into_iter();
+    Ok(columns.map(|(name, kind)| (name, with_folded_fields(kind, language))).collect())
 }
 
-/// Converts the names of nested fields to uppercase, unless two of them would become equal.
-fn with_folded_fields(kind: SqlType) -> SqlType {
+/// Gives nested fields ksqlDB's uppercase names, unless two of them would become equal.
+fn with_folded_fields(kind: SqlType, language: Language) -> SqlType {
     let is_distinct = check_distinct(&[(String::new(), kind.clone())]).is_ok();
-    if is_distinct { uppercase_fields(kind) } else { kind }
+    if is_distinct && language == Language::Ksqldb { uppercase_fields(kind) } else { kind }
 }
 
 impl Candidate {
@@ -162,7 +172,13 @@ impl Candidate {
         }
     }
 
-    /// Returns the type of a whole key or value.
+    fn type_in(&self, language: Language) -> Result<SqlType> {
+        let is_avro = language == Language::Postgresql && self.schema.kind == SchemaType::Avro;
+        let own = if is_avro { avro_type(&self.schema)? } else { None };
+        own.map_or_else(|| self.root_type(), Ok)
+    }
+
+    /// Returns ksqlDB's type for a whole key or value.
     fn root_type(&self) -> Result<SqlType> {
         let mut format = Format::from(self.format_kind());
         if let Some(message) = &self.message {

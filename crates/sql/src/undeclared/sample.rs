@@ -9,6 +9,7 @@ use ottla_streams_core::task::InputRecord;
 
 use super::shape::ObjectShapes;
 use crate::json::Json;
+use crate::rules::Language;
 use crate::types::{Columns, SqlType};
 
 /// Maximum number of distinct schema IDs that are counted.
@@ -73,9 +74,9 @@ impl Sample {
     }
 
     /// Returns the columns of the JSON objects, or no columns if most values are something else.
-    pub(super) fn into_json_columns(self) -> Columns {
+    pub(super) fn into_json_columns(self, language: Language) -> Columns {
         if self.values.is_typical(self.object_count) {
-            self.objects.into_columns()
+            self.objects.into_columns(language)
         } else {
             Columns::new()
         }

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::{is_taken, is_usable, preferred_name};
+use crate::datetime::has_offset;
 use crate::json::Json;
+use crate::rules::Language;
 use crate::types::{Columns, SqlType};
 
 /// Maximum number of fields at all levels. A query reports any further field when it reads it.
@@ -37,6 +39,8 @@ enum Shape {
     Number,
     Array(Box<Shape>),
     Object(Object),
+    /// Strings that are all times with an offset.
+    Instant,
     Text,
     Mixed,
 }
@@ -75,8 +79,8 @@ impl ObjectShapes {
         observer.add_members(&mut self.root, members, 0);
     }
 
-    pub fn into_columns(self) -> Columns {
-        let mut columns = self.root.into_fields(is_taken);
+    pub fn into_columns(self, language: Language) -> Columns {
+        let mut columns = self.root.into_fields(is_taken, language);
         columns.truncate(COLUMNS_MAX);
         columns
     }
@@ -106,6 +110,7 @@ impl Observer<'_> {
             Json::Boolean(_) => Shape::Boolean,
             Json::Number(digits) if digits.parse::<i64>().is_ok() => Shape::Integer,
             Json::Number(_) => Shape::Number,
+            Json::String(text) if has_offset(text) => Shape::Instant,
             Json::String(_) => Shape::Text,
             Json::Array(_) if depth <= DEPTH_MAX => Shape::Array(Box::default()),
             Json::Object(_) if depth <= DEPTH_MAX => Shape::Object(Object::default()),
@@ -134,9 +139,11 @@ impl Shape {
         match (&mut *self, other) {
             (_, Self::Unknown)
             | (Self::Boolean, Self::Boolean)
-            | (Self::Text, Self::Text)
+            | (Self::Text | Self::Instant, Self::Instant)
             | (Self::Integer | Self::Number, Self::Integer) => {}
-            (Self::Unknown, other) => *self = other,
+            (Self::Unknown, other) | (Self::Text | Self::Instant, other @ Self::Text) => {
+                *self = other
+            }
             (Self::Integer | Self::Number, Self::Number) => *self = Self::Number,
             (Self::Array(element), Self::Array(other)) => element.merge(*other),
             (Self::Object(object), Self::Object(other)) => {
@@ -149,16 +156,17 @@ impl Shape {
         }
     }
 
-    fn into_type(self) -> SqlType {
+    fn into_type(self, language: Language) -> SqlType {
         match self {
             Self::Unknown | Self::Mixed => SqlType::Jsonb,
-            Self::Text => SqlType::String,
+            Self::Instant if language == Language::Postgresql => SqlType::Timestamptz,
+            Self::Text | Self::Instant => SqlType::String,
             Self::Boolean => SqlType::Boolean,
             Self::Integer => SqlType::Bigint,
             Self::Number => SqlType::Numeric,
-            Self::Array(element) => SqlType::array(element.into_type()),
+            Self::Array(element) => SqlType::array(element.into_type(language)),
             Self::Object(object) if object.fields.is_empty() => SqlType::Jsonb,
-            Self::Object(object) => SqlType::Struct(object.into_fields(|_| false)),
+            Self::Object(object) => SqlType::Struct(object.into_fields(|_| false, language)),
         }
     }
 }
@@ -166,19 +174,26 @@ impl Shape {
 impl Object {
     /// Names the fields. Spellings that differ only in case share a name, unless one object had
     /// several of them.
-    fn into_fields(self, is_taken: fn(&str) -> bool) -> Columns {
+    fn into_fields(self, is_taken: fn(&str) -> bool, language: Language) -> Columns {
+        let mut spellings = BTreeMap::new();
+        let mut fields = Vec::from_iter(self.fields);
+        fields.sort_by_key(|(_, field)| field.first_seen);
         let mut named = BTreeMap::new();
-        for (spelling, field) in self.fields {
+        for (spelling, field) in fields {
             let uppercase = spelling.to_uppercase();
             let keeps_spelling = self.ambiguous.contains(&uppercase) || is_taken(&uppercase);
-            let name = if keeps_spelling { spelling } else { preferred_name(&spelling) };
+            let name = match language {
+                _ if keeps_spelling => spelling,
+                Language::Ksqldb => preferred_name(&spelling),
+                Language::Postgresql => spellings.entry(uppercase).or_insert(spelling).clone(),
+            };
             if !is_taken(&name) {
                 merge_field(&mut named, name, field);
             }
         }
         let mut fields: Vec<_> = named.into_iter().collect();
         fields.sort_by_key(|(_, field)| field.first_seen);
-        fields.into_iter().map(|(name, field)| (name, field.shape.into_type())).collect()
+        fields.into_iter().map(|(name, field)| (name, field.shape.into_type(language))).collect()
     }
 }
 

@@ -38,6 +38,9 @@ pub enum Suite {
     KsqldbClient,
     /// psql, psycopg, JDBC, node-postgres, pgx and pandas, against the SQL server and PostgreSQL
     PostgresClients,
+    /// PostgreSQL's regression queries, benchmarks and random expressions, against the SQL server
+    /// and PostgreSQL. `--only` names one part
+    PostgresAnswers,
     /// Apache Kafka's own integration tests, each on a separate node
     KafkaTests,
     /// Apache Kafka's own request tests for share groups and streams groups
@@ -254,6 +257,7 @@ impl Suite {
                 Ok(command)
             }
             Suite::PostgresClients => postgres_clients(clients, against, choice),
+            Suite::PostgresAnswers => postgres_answers(clients, against, choice),
             Suite::Manual => manual(clients, against, choice),
             Suite::KafkaTests => {
                 kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
@@ -324,6 +328,21 @@ fn postgres_clients(clients: &Clients, against: &Target, choice: Choice<'_>) -> 
     command.current_dir(clients.sources("postgres-clients"));
     command.env("OTTLA_JDBC_CLASSPATH", clients.postgres_jdbc()?);
     command.env("OTTLA_NODE_POSTGRES", clients.node_postgres()?);
+    command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+    Ok(command)
+}
+
+/// This suite starts its own node and PostgreSQL server.
+fn postgres_answers(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if *against != Target::Ottla {
+        bail!("it tests only Ottla");
+    }
+    let sources = clients.sources("postgres-answers");
+    let environment = clients.cache.join("answers-python");
+    clients.python_environment(&environment, &sources.join("requirements.txt"))?;
+    let mut command = Command::new(environment.join("bin/python"));
+    command.arg("-B").arg(sources.join("run.py")).args(choice.named());
+    command.arg("--report").arg(log_directory(&clients.root).join("postgres-answers.txt"));
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use crate::datum::Datum;
 use crate::functions::strings::count;
 use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
-use crate::parser::syntax::{ANY_OF, CONCATENATION, SLICE};
+use crate::parser::syntax::{ANY_OF, CONCATENATION, ELEMENTS, SLICE};
 use crate::rules::Collation;
+use crate::types::SqlType;
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
     let concatenations: [(&str, &str, fn(&[Datum]) -> CallResult); 3] = [
@@ -25,6 +26,19 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         functions.add_lenient(name, params, "ARRAY<T>", body);
         functions.add_lenient(CONCATENATION, params, "ARRAY<T>", body);
     }
+    let innermost = |kinds: &[Option<SqlType>]| {
+        let mut kind = kinds[0].as_ref()?;
+        while let SqlType::Array(element) = kind {
+            kind = element;
+        }
+        Some(SqlType::array(kind.clone()))
+    };
+    functions.add_with_result_rule(ELEMENTS, "ARRAY<T>", innermost, |a| {
+        Ok(Datum::array(leaves(array_arg(a, 0)).into_iter().cloned()))
+    });
+    functions.add_strict("CARDINALITY", "ARRAY<T>", "INTEGER", |a| {
+        Ok(count(leaves(array_arg(a, 0)).len()))
+    });
     register_comparisons(functions);
     functions.add_lenient(ANY_OF, "T, ARRAY<T>, STRING", "BOOLEAN", |a| Ok(any_of(a)));
     register_searches(functions);
@@ -35,6 +49,18 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         let range = bound(integer_arg(a, 1).saturating_sub(1))..bound(integer_arg(a, 2));
         Ok(Datum::Array(elements.get(range).unwrap_or_default().into()))
     });
+}
+
+/// Returns the elements of all dimensions of an array.
+pub(super) fn leaves(elements: &[Datum]) -> Vec<&Datum> {
+    let mut leaves = Vec::with_capacity(elements.len());
+    for element in elements {
+        match element {
+            Datum::Array(inner) => leaves.extend(self::leaves(inner)),
+            leaf => leaves.push(leaf),
+        }
+    }
+    leaves
 }
 
 fn register_comparisons(functions: &mut FunctionRegistry) {

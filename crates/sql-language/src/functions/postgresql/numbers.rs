@@ -17,7 +17,22 @@ const SERIES_LENGTH_MAX: i64 = 1_000_000;
 const RADIANS_PER_DEGREE: f64 = PI / 180.0;
 
 pub(super) fn register(functions: &mut FunctionRegistry, shared: &FunctionRegistry) {
-    functions.scalar.insert(SERIES.to_owned(), shared.scalar[SERIES].clone());
+    functions.add_strict("ABS", "SMALLINT", "SMALLINT", |a| {
+        Datum::from_integer(magnitude(a, 0), &SqlType::Smallint)
+    });
+    functions
+        .add_strict("ABS", "REAL", "REAL", |a| Ok(Datum::Real((double_arg(a, 0) as f32).abs())));
+    functions.add_strict("MOD", "SMALLINT, SMALLINT", "SMALLINT", |a| {
+        let remainder = integer_arg(a, 0).checked_rem(integer_arg(a, 1));
+        Datum::from_integer(remainder.ok_or(DIVISION_BY_ZERO)?.into(), &SqlType::Smallint)
+    });
+    for name in [SERIES, "ABS", "MOD"] {
+        functions
+            .scalar
+            .entry(name.to_owned())
+            .or_default()
+            .extend_from_slice(&shared.scalar[name]);
+    }
     for params in ["DECIMAL, DECIMAL", "DECIMAL, DECIMAL, DECIMAL"] {
         functions.add_strict(SERIES, params, "ARRAY<NUMERIC>", series);
     }

@@ -119,23 +119,12 @@ fn register_arrays(functions: &mut FunctionRegistry) {
             if a[..2].iter().any(Datum::is_null) {
                 return Ok(Datum::Null);
             }
-            let mut leaves = Vec::new();
-            collect_leaves(array_arg(a, 0), &mut leaves);
+            let leaves = super::arrays::leaves(array_arg(a, 0));
             let null = a.get(2).unwrap_or(&Datum::Null);
             let values = leaves.into_iter().map(|leaf| if leaf.is_null() { null } else { leaf });
             let texts: Vec<_> =
                 values.filter(|value| !value.is_null()).map(text_form::text).collect();
             Ok(Datum::string(texts.join(string_arg(a, 1))))
         });
-    }
-}
-
-/// Appends the elements of all dimensions of an array.
-fn collect_leaves<'a>(elements: &'a [Datum], leaves: &mut Vec<&'a Datum>) {
-    for element in elements {
-        match element {
-            Datum::Array(inner) => collect_leaves(inner, leaves),
-            leaf => leaves.push(leaf),
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{CONCATENATION, Location, Query};
+use super::{Location, Query};
 use crate::datum::Datum;
 use crate::interval::Interval;
 use crate::parser::Placeholder;
@@ -346,33 +346,6 @@ impl Expr {
     /// Creates a comparison.
     pub fn compare(operator: Comparison, left: Expr, right: Expr) -> Self {
         Self::Compare(operator, Box::new(left), Box::new(right))
-    }
-
-    /// Regroups `a || b + c` as PostgreSQL does, to `a || (b + c)`. Returns `None` for any other
-    /// expression.
-    ///
-    /// Under all other rules it means `(a || b) + c`, and the parser does not know the rules. It
-    /// therefore marks the missing parentheses with a unary plus, which otherwise has no effect.
-    pub fn with_concatenation_last(&self) -> Option<Self> {
-        let Self::Arithmetic(operator, marked, term) = self else { return None };
-        let Self::Plus(left) = &**marked else { return None };
-        let (first, second) = match &**left {
-            Self::Call(name, parts) if name == CONCATENATION => {
-                <[_; 2]>::try_from(parts.clone()).ok()?.into()
-            }
-            _ => match ensure_stack(|| left.with_concatenation_last())? {
-                Self::Call(_, parts) => <[_; 2]>::try_from(parts).ok()?.into(),
-                _ => unreachable!("the result is a concatenation"),
-            },
-        };
-        let sum = Self::Arithmetic(*operator, Box::new(second), term.clone());
-        Some(Self::call(CONCATENATION, [first, sum]))
-    }
-
-    /// Returns true if a unary plus before this expression is such a mark.
-    pub(in crate::parser) fn is_marked_operand(&self) -> bool {
-        matches!(self, Self::Call(name, _) if name == CONCATENATION)
-            || self.with_concatenation_last().is_some()
     }
 
     /// Calls `visitor` for the expression and every subexpression, outermost first.

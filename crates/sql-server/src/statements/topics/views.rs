@@ -56,9 +56,16 @@ pub(super) async fn adopt(
     let partitions = offsets::partitions(admin, &[topic]).await?;
     let starts = offsets::starts(admin, &partitions).await?;
     if offsets::high_watermarks(admin, &partitions).await? != starts {
+        let (kind, advice) = match view.view {
+            Some(_) => ("view", "name another one with WITH (KAFKA_TOPIC='...')"),
+            None => (
+                "table",
+                "choose another name. To declare its columns, add WITH (KAFKA_TOPIC='...')",
+            ),
+        };
         let message = format!(
-            "The topic {topic} already has records, which would become rows of the view. Delete the \
-             topic, or name another one with WITH (KAFKA_TOPIC='...')."
+            "The topic {topic} already has records, which would become rows of the {kind}. Delete the \
+    topic, or {advice}."
         );
         return Err(ApiError::new(BAD_STATEMENT, message));
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::{KeyWindow, MaterializedView, Source, TimestampColumn, TopicFormat, ViewKey};
 use crate::formats::Format;
-use crate::parser::syntax::SourceKind;
+use crate::parser::syntax::{ColumnRule, SourceKind};
 use crate::row_error::OnError;
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -32,6 +32,10 @@ pub(super) struct StoredSource {
     query: Option<String>,
     watermark_delay_ms: Option<i64>,
     view: Option<StoredView>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rules: Option<Vec<ColumnRule>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_exact_names: bool,
     timestamp: Option<String>,
     timestamp_format: Option<String>,
 }
@@ -94,6 +98,8 @@ impl From<Source> for StoredSource {
             query: source.query,
             watermark_delay_ms: source.watermark_delay_ms,
             view,
+            rules: source.rules,
+            has_exact_names: source.has_exact_names,
             timestamp: source.timestamp.as_ref().map(|column| column.name.clone()),
             timestamp_format: source.timestamp.and_then(|column| column.format),
         }
@@ -124,6 +130,8 @@ impl From<StoredSource> for Source {
             timestamp: stored.timestamp.map(|name| TimestampColumn { name, format }),
             watermark_delay_ms: stored.watermark_delay_ms,
             view,
+            rules: stored.rules,
+            has_exact_names: stored.has_exact_names,
             is_read_only: stored.is_read_only,
             query: stored.query,
             partitions: stored.partitions,

@@ -83,7 +83,6 @@ impl<'q> Changes<'q> {
                 _,
                 SqlType::Boolean | SqlType::Integer | SqlType::Bigint | SqlType::String,
             ) => "CAST",
-            Expr::Literal(Datum::Double(_)) => "a literal with an exponent",
             Expr::Arithmetic(Arithmetic::Divide, ..) => "the division of decimals",
             Expr::Like(_, pattern, None) => match &**pattern {
                 Expr::Literal(Datum::String(text)) if !text.contains('\\') => return,

@@ -10,6 +10,7 @@ use crate::formats::FormatKind;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, CreateView, Properties, Query};
 use crate::row_error::{ON_ERROR_PROPERTY, OnError};
+use crate::rules::Rules;
 use crate::standard::Plan;
 use crate::types::Column;
 
@@ -76,6 +77,8 @@ impl Engine {
         self.check_source(&sink.columns, &sink.format, None)?;
         self.check_view_topic(&sink, plan)?;
         sink.is_read_only = true;
+        sink.has_exact_names = self.view_rules() == Rules::Postgresql
+            && replaced.is_none_or(|replaced| replaced.has_exact_names);
         let owns_topic = match replaced.and_then(|replaced| replaced.view.as_ref()) {
             Some(view) => view.owns_topic,
             None => !self.topics.contains_key(&sink.format.topic),
@@ -123,7 +126,9 @@ impl Engine {
             );
         }
         let mut others = self.catalog.sources.values().filter(|other| other.name != *name);
-        match others.find(|other| other.format.topic == *topic && other.query.is_some()) {
+        match others.find(|other| {
+            other.format.topic == *topic && (other.query.is_some() || other.rules.is_some())
+        }) {
             Some(other) => refuse!(
                 "The topic {topic} already holds the {} {}. Set another KAFKA_TOPIC.",
                 other.type_name(),

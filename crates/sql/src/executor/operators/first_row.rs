@@ -18,7 +18,7 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 use super::changes::Output;
-use super::timed::{Budget, TimeQueue, Watermark, row_time};
+use super::timed::{Budget, TimeQueue, Watermark, row_time, units_per_ms};
 use crate::batch::Batch;
 use crate::datum::Datum;
 use crate::executor::entries::{Entries, Entry, malformed_state};
@@ -36,6 +36,7 @@ pub(crate) fn first_row(rank: &Rank, time: TimeColumn, output: &Node) -> Operato
         Box::new(FirstRow {
             rank: rank.clone(),
             time,
+            units_per_ms: units_per_ms(time, &columns),
             watermark: Watermark::new(0),
             candidates: TimeQueue::new(1),
             earliest: Entries::new(2),
@@ -47,6 +48,8 @@ pub(crate) fn first_row(rank: &Rank, time: TimeColumn, output: &Node) -> Operato
 struct FirstRow {
     rank: Rank,
     time: TimeColumn,
+    /// The stored times have the units of the time column.
+    units_per_ms: i64,
     watermark: Watermark,
     candidates: TimeQueue,
     earliest: Entries<Earliest>,
@@ -67,7 +70,7 @@ impl FirstRow {
 impl Operator for FirstRow {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         let watermark = self.watermark.get(context)?;
-        let frontier = self.time.frontier(watermark);
+        let frontier = self.time.frontier(watermark).saturating_mul(self.units_per_ms);
         let mut partition = Vec::new();
         let mut candidate = Vec::new();
         for row in 0..batch.len() {
@@ -77,7 +80,11 @@ impl Operator for FirstRow {
             match self.earliest.get(context, &partition)?.0 {
                 Some(earliest) if earliest <= time => continue,
                 Some(earliest) if earliest < frontier => {
-                    context.report_late(batch.weights[row], time, watermark);
+                    context.report_late(
+                        batch.weights[row],
+                        time.div_euclid(self.units_per_ms),
+                        watermark,
+                    );
                     continue;
                 }
                 _ => self.earliest.change(context, &partition)?.0 = Some(time),
@@ -98,6 +105,7 @@ impl Operator for FirstRow {
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
         let frontier = self.time.frontier(self.watermark.raise(context, inputs[0].watermark)?);
+        let frontier = frontier.saturating_mul(self.units_per_ms);
         let mut budget = Budget::default();
         while !budget.is_spent()
             && let Some((time, candidate)) = self.candidates.pop_before(context, frontier)?

@@ -44,6 +44,7 @@ use self::probe::{Arrival, Results};
 use self::rows::Rows;
 use super::join::{Condition, LEFT, RIGHT, is_outer};
 use super::timed::{TimeQueue, Watermark};
+use super::windows::time_at;
 use crate::batch::Batch;
 use crate::datum::Row;
 use crate::executor::entries::malformed_state;
@@ -182,7 +183,7 @@ impl Operator for IntervalJoin {
             let timestamp = batch.times[index];
             values.clear();
             batch.write_row(index, &mut values);
-            let Some(time) = batch.columns[side.time.column].get(index).as_i64() else {
+            let Some(time) = time_at(&batch, side.time.column, index) else {
                 if side.is_outer {
                     self.results.push(context, input, &values, None, weight, timestamp)?;
                 }

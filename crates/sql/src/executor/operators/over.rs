@@ -31,7 +31,7 @@ use self::frame::{FrameState, FrameStore};
 use self::function::OverFunction;
 use self::partition::Partition;
 use super::changes::Output;
-use super::timed::{Budget, TimeQueue, Watermark};
+use super::timed::{Budget, TimeQueue, Watermark, row_time, units_per_ms};
 use crate::batch::Batch;
 use crate::datum::Datum;
 use crate::executor::entries::{Entries, malformed_state};
@@ -45,13 +45,16 @@ pub(crate) fn over(over: &Over, input: &Node, output: &Node) -> OperatorFactory 
     let input = input.clone();
     let columns = output.columns.clone();
     Arc::new(move || {
+        let units_per_ms = units_per_ms(over.time, &input.columns);
         let calls = over.calls.iter().zip(&columns[input.columns.len()..]);
-        let functions: Vec<_> =
-            calls.map(|(call, (_, result))| OverFunction::new(call, &input, result)).collect();
+        let functions: Vec<_> = calls
+            .map(|(call, (_, result))| OverFunction::new(call, &input, result, units_per_ms))
+            .collect();
         Box::new(OverOperator {
             key_columns: over.partition.clone(),
             time: over.time,
-            retention_ms: functions.iter().filter_map(OverFunction::range_ms).max(),
+            units_per_ms,
+            retention: functions.iter().filter_map(OverFunction::range).max(),
             functions,
             watermark: Watermark::new(0),
             events: TimeQueue::new(1),
@@ -68,8 +71,10 @@ pub(crate) fn over(over: &Over, input: &Node, output: &Node) -> OperatorFactory 
 struct OverOperator {
     key_columns: Vec<usize>,
     time: TimeColumn,
+    /// All times and lengths have the units of the time column.
+    units_per_ms: i64,
     /// The length of the longest bounded `RANGE` frame.
-    retention_ms: Option<i64>,
+    retention: Option<i64>,
     functions: Vec<OverFunction>,
     watermark: Watermark,
     events: TimeQueue,
@@ -87,9 +92,10 @@ impl Operator for OverOperator {
         let mut partition = Vec::new();
         let mut values = Vec::new();
         for row in 0..batch.len() {
-            let Some(time) = self.watermark.admit(context, self.time, &batch, row)? else {
+            if self.watermark.admit(context, self.time, &batch, row)?.is_none() {
                 continue;
-            };
+            }
+            let time = row_time(self.time, &batch, row);
             partition.clear();
             batch.write_key(row, &self.key_columns, &mut partition);
             values.clear();
@@ -111,6 +117,7 @@ impl Operator for OverOperator {
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
         let frontier = self.time.frontier(self.watermark.raise(context, inputs[0].watermark)?);
+        let frontier = frontier.saturating_mul(self.units_per_ms);
         self.budget = Budget::default();
         while !self.budget.is_spent()
             && let Some((time, payload)) = self.events.pop_before(context, frontier)?
@@ -163,8 +170,8 @@ impl OverOperator {
         if !self.slide(context, time, event)? {
             return Ok(Some(event));
         }
-        if let Some(retention_ms) = self.retention_ms {
-            let expires_at = time.saturating_add(retention_ms).saturating_add(1);
+        if let Some(retention) = self.retention {
+            let expires_at = time.saturating_add(retention).saturating_add(1);
             let partition = self.partitions.change(context, event.partition)?;
             if partition.expires_at.replace(expires_at).is_none() {
                 self.set_timer(context, expires_at, event.partition)?;
@@ -235,7 +242,7 @@ impl OverOperator {
             }
         }
         partition.expires_at = None;
-        if self.functions.iter().all(|function| function.range_ms().is_some()) {
+        if self.functions.iter().all(|function| function.range().is_some()) {
             *partition = Partition::default();
         }
         Ok(None)

@@ -7,10 +7,13 @@ pub(super) mod testing;
 use ottla_streams_core::Result;
 
 pub(super) use self::queue::TimeQueue;
+use super::windows::time_at;
+use crate::batch::IntegerKind;
 use crate::batch::{Batch, ROWS_MAX};
 use crate::executor::entries::read_integers;
 use crate::executor::operator::{Context, State};
 use crate::standard::plan::TimeColumn;
+use crate::types::Columns;
 
 /// The amount of data that costs as much of a [`Budget`] as one more row.
 const STEP_BYTES: usize = 512;
@@ -47,7 +50,7 @@ impl Watermark {
         Ok(*self.value.insert(value.max(current)))
     }
 
-    /// Returns a row's time, or reports the row as late if that time is below the frontier.
+    /// Returns a row's millisecond, or reports the row as late if that time is below the frontier.
     pub fn admit(
         &mut self,
         context: &mut dyn Context,
@@ -56,7 +59,7 @@ impl Watermark {
         row: usize,
     ) -> Result<Option<i64>> {
         let watermark = self.get(context)?;
-        let time = row_time(column, batch, row);
+        let time = time_at(batch, column.column, row).unwrap_or(i64::MIN);
         if time < column.frontier(watermark) {
             context.report_late(batch.weights[row], time, watermark);
             return Ok(None);
@@ -74,7 +77,12 @@ impl Watermark {
     }
 }
 
-/// Returns a row's time. NULL sorts lowest.
+/// Returns the number of a time column's units in a millisecond.
+pub(super) fn units_per_ms(column: TimeColumn, columns: &Columns) -> i64 {
+    IntegerKind::from_type(&columns[column.column].1).map_or(1, IntegerKind::units_per_ms)
+}
+
+/// Returns a row's time, in the units of its column. NULL sorts lowest.
 pub(super) fn row_time(column: TimeColumn, batch: &Batch, row: usize) -> i64 {
     batch.columns[column.column].get(row).as_i64().unwrap_or(i64::MIN)
 }

@@ -11,7 +11,6 @@ use crate::executor::operator::{Context, Operator, OperatorFactory};
 use crate::parser::syntax::WindowKind;
 use crate::standard::plan::{Node, Windows};
 use crate::types::Columns;
-use crate::types::SqlType;
 
 /// Returns the operator, which has state only for sessions. Rows keep their timestamps. A row
 /// whose time is NULL gets NULL bounds.
@@ -19,8 +18,12 @@ pub(crate) fn assign(spec: Windows, partition: &[usize], output: &Node) -> Opera
     let Shape::Fixed(windows) = spec.kind.into() else {
         return aggregate::session_rows(spec, partition, output);
     };
-    let operator =
-        AssignFixed { windows, time_column: spec.time.column, output: output.columns.clone() };
+    let operator = AssignFixed {
+        windows,
+        time_column: spec.time.column,
+        bounds: spec.bounds,
+        output: output.columns.clone(),
+    };
     Arc::new(move || Box::new(operator.clone()))
 }
 
@@ -74,10 +77,10 @@ impl FixedWindows {
     }
 }
 
-/// Returns a row's value in a time column. A NULL belongs to no window.
+/// Returns the millisecond of a row's value in a time column. A NULL belongs to no window.
 pub(super) fn time_at(batch: &Batch, column: usize, row: usize) -> Option<i64> {
     match batch.columns[column].value(row) {
-        ValueRef::Integer(_, time) => Some(time),
+        ValueRef::Integer(kind, time) => Some(kind.to_ms(time)),
         _ => None,
     }
 }
@@ -86,6 +89,7 @@ pub(super) fn time_at(batch: &Batch, column: usize, row: usize) -> Option<i64> {
 struct AssignFixed {
     windows: FixedWindows,
     time_column: usize,
+    bounds: IntegerKind,
     output: Columns,
 }
 
@@ -93,16 +97,16 @@ impl AssignFixed {
     fn bounds(&self, batch: &Batch, row: usize) -> impl Iterator<Item = [ValueRef<'static>; 2]> {
         let time = time_at(batch, self.time_column, row);
         let windows = time.into_iter().flat_map(|time| self.windows.containing(time, i64::MIN));
-        let bounds = windows.map(|window| {
-            [window.start, window.end].map(|time| ValueRef::Integer(IntegerKind::Timestamp, time))
-        });
+        let bounds =
+            windows.map(|window| [window.start, window.end].map(|time| self.bounds.at_ms(time)));
         bounds.chain(time.is_none().then_some([ValueRef::Null; 2]))
     }
 
     /// Adds the bounds to rows that have exactly one window each, without copying the rows.
     fn append_bounds(&self, mut batch: Batch) -> Batch {
-        let mut starts = Vector::with_capacity(&SqlType::Timestamp, batch.len());
-        let mut ends = Vector::with_capacity(&SqlType::Timestamp, batch.len());
+        let (_, kind) = &self.output[batch.columns.len()];
+        let mut starts = Vector::with_capacity(kind, batch.len());
+        let mut ends = Vector::with_capacity(kind, batch.len());
         for [start, end] in (0..batch.len()).flat_map(|row| self.bounds(&batch, row)) {
             starts.push_value(start);
             ends.push_value(end);

@@ -15,6 +15,7 @@ use super::evolution::Substitute;
 use super::unions::Resolution;
 use super::{decimal_scale, meaning};
 use crate::datum::Datum;
+use crate::types::SqlType;
 
 /// Reads a key or value. The resolution determines which of its parts become structs with a field
 /// per branch.
@@ -128,16 +129,13 @@ pub(super) fn bytes_datum(schema: &AvroSchema, id: TypeId, bytes: &[u8]) -> Datu
     }
 }
 
-/// Converts a time or timestamp to milliseconds.
 fn temporal(number: i64, meaning: Meaning) -> Option<Datum> {
-    let millis = |unit: TimeUnit| Some(unit.to_micros(number)?.div_euclid(1000));
-    match meaning {
-        Meaning::Time(unit) => exact::time(millis(unit)?),
-        Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => {
-            millis(unit).map(Datum::Timestamp)
-        }
-        _ => None,
-    }
+    let (unit, kind) = match meaning {
+        Meaning::Time(unit) => (unit, SqlType::LocalTime),
+        Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => (unit, SqlType::Timestamptz),
+        _ => return None,
+    };
+    exact::record_time(unit.to_micros(number)?, &kind)
 }
 
 fn string(text: Text<'_>) -> Checked<Datum> {

@@ -197,7 +197,19 @@ fn has_closer_branch(
 
 /// Converts a value for an `int` or a `long`. A date or time is converted to the unit of the type.
 fn integer(schema: &AvroSchema, id: TypeId, value: &Datum) -> Option<i64> {
-    let number = exact::integer(value)?;
+    let number: i64 = exact::integer(value)?;
+    if value.has_microseconds() {
+        return match meaning(schema, id)? {
+            Meaning::Time(unit) | Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => {
+                match unit {
+                    TimeUnit::Milliseconds => (number % 1000 == 0).then_some(number / 1000),
+                    TimeUnit::Microseconds => Some(number),
+                    TimeUnit::Nanoseconds => i64::checked_mul(number, 1000),
+                }
+            }
+            _ => None,
+        };
+    }
     if !matches!(value, Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_)) {
         return Some(number);
     }

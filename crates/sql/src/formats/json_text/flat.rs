@@ -8,6 +8,7 @@ use ottla_registry::decoding::Budget;
 use super::scanner::{NamePattern, Scanner, Token, needs_escapes};
 use super::{Reader, Scales};
 use crate::batch::{IntegerKind, SmallDecimal, ValueRef, Vector};
+use crate::datetime::{has_offset, read_record_text};
 use crate::datum::{Datum, Row};
 use crate::formats::codec::ADDED_COLUMNS;
 use crate::formats::infer::are_union_fields;
@@ -53,7 +54,8 @@ impl FlatReader {
         is_supported.then(|| Self { columns: columns.collect(), skips_unknown_members: true })
     }
 
-    /// Leaves an object to the general reader if one of its members has no column.
+    /// Leaves an object to the general reader if one of its members has no column, or needs
+    /// a guess to become an instant.
     pub fn declining_unknown_members(self) -> Self {
         Self { skips_unknown_members: false, ..self }
     }
@@ -112,6 +114,13 @@ impl FlatReader {
                 found += 1;
                 next = index + 1;
                 let kind = &self.columns[index].kind;
+                let is_instant = || {
+                    matches!(token, Token::Null)
+                        || matches!(token, Token::String(text) if has_offset(text))
+                };
+                if !self.skips_unknown_members && *kind == SqlType::Timestamptz && !is_instant() {
+                    return None;
+                }
                 let value = match borrow(token, kind) {
                     Some(value) => value,
                     None => {
@@ -165,6 +174,15 @@ fn borrow<'a>(token: Token<'a>, kind: &SqlType) -> Option<ValueRef<'a>> {
         }
         (Token::String(text), SqlType::Timestamp) if has_date(text) => {
             ValueRef::Integer(IntegerKind::Timestamp, time::parse_timestamp(text)?)
+        }
+        (Token::String(text), SqlType::Timestamptz) if has_date(text) => {
+            ValueRef::Integer(IntegerKind::Timestamptz, read_record_text(text, kind)?)
+        }
+        (Token::String(text), SqlType::LocalTimestamp) if has_date(text) => {
+            ValueRef::Integer(IntegerKind::LocalTimestamp, read_record_text(text, kind)?)
+        }
+        (Token::Number(SmallDecimal { unscaled, scale: 0 }, _), SqlType::Timestamptz) => {
+            ValueRef::Integer(IntegerKind::Timestamptz, unscaled.checked_mul(1000)?)
         }
         (Token::Boolean(value), SqlType::Boolean) => ValueRef::boolean(value),
         (Token::Number(number, _), SqlType::Double) => ValueRef::Double(number.to_double()?),

@@ -12,9 +12,11 @@ use ottla_registry::decoding::Budget;
 
 use super::flat::FlatReader;
 use super::{JsonCodec, Reader, Scales};
+use crate::datetime::has_offset;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::Codec;
 use crate::json::Json;
+use crate::names::are_similar;
 use crate::types::{SqlType, quoted};
 
 /// The start of the message about a field that has no column.
@@ -133,9 +135,19 @@ impl Fields {
         Self { targets: fields.iter().map(target).collect(), indexes: names.zip(0..).collect() }
     }
 
-    /// Finds a member's field by exact name, or else by the member's name in uppercase.
-    fn index_of(&self, member: &str) -> Option<usize> {
-        self.indexes.get(member).or_else(|| self.indexes.get(&member.to_uppercase())).copied()
+    /// Finds a member's field by exact name, or else by the member's name in uppercase or in any case.
+    fn index_of(&self, member: &str, ignores_case: bool) -> Option<usize> {
+        let similar = || {
+            self.targets
+                .iter()
+                .position(|(name, _)| are_similar(name, member))
+                .filter(|_| ignores_case)
+        };
+        self.indexes
+            .get(member)
+            .or_else(|| self.indexes.get(&member.to_uppercase()))
+            .copied()
+            .or_else(similar)
     }
 }
 
@@ -173,7 +185,16 @@ impl<'a> Document<'a> {
         for (name, value) in members {
             self.path.push(name);
             // Of two members whose names differ only in case, the second has no field.
-            match fields.index_of(name).filter(|index| values[*index].is_none()) {
+            // A column that keeps its spelling takes another one only if the object lacks its own.
+            let has_own = |index: &usize| {
+                let own = &*fields.targets[*index].0;
+                own != name && members.iter().any(|(other, _)| other == own)
+            };
+            let index = fields.index_of(name, !self.codec.reads_unfit_as_null);
+            match index
+                .filter(|index| self.codec.reads_unfit_as_null || !has_own(index))
+                .filter(|index| values[*index].is_none())
+            {
                 Some(index) if is_used(index) => {
                     values[index] = Some(self.read_value(value, &fields.targets[index].1)?);
                 }
@@ -197,6 +218,11 @@ impl<'a> Document<'a> {
             (Target::Array(target), Json::Array(elements)) => {
                 let elements = elements.iter().map(|element| self.read_value(element, target));
                 Some(Datum::Array(elements.collect::<Result<_, _>>()?))
+            }
+            (Target::Scalar(SqlType::Timestamptz), _)
+                if !value.as_str().is_some_and(has_offset) =>
+            {
+                None
             }
             // A declared column would drop the quotes of the elements, as ksqlDB does.
             (Target::Scalar(SqlType::String), Json::Array(_)) => {

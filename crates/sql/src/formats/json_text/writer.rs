@@ -8,7 +8,8 @@ use bytes::{BufMut as _, BytesMut};
 use super::documents;
 use super::scanner::needs_escapes;
 use crate::batch::{IntegerKind, SmallDecimal, ValueRef};
-use crate::datum::Datum;
+use crate::datetime::record_text;
+use crate::datum::{Datum, widened};
 use crate::json::Json;
 
 /// Returns the text that precedes each member's value, such as `,"NAME":`.
@@ -41,6 +42,9 @@ pub(super) fn write_value(value: ValueRef<'_>, out: &mut BytesMut) {
         ValueRef::Null => write_text("null", out),
         ValueRef::Integer(IntegerKind::Boolean, 0) => write_text("false", out),
         ValueRef::Integer(IntegerKind::Boolean, _) => write_text("true", out),
+        ValueRef::Integer(kind, _) if kind.has_microseconds() => {
+            write_string(&record_text(&value.to_datum()).expect("the value is a time"), out);
+        }
         ValueRef::Integer(_, number) => write_text(itoa::Buffer::new().format(number), out),
         ValueRef::Double(number) => write_formatted(format_args!("{}", Json::Double(number)), out),
         ValueRef::Decimal(number) => write_decimal(number, out),
@@ -54,6 +58,8 @@ fn write_other(value: &Datum, out: &mut BytesMut) {
         Datum::Json(_) | Datum::Jsonb(_) => {
             write_formatted(format_args!("{:#}", documents::embedded(value)), out);
         }
+        Datum::Real(number) => write_value(ValueRef::Double(widened(*number)), out),
+        Datum::Char(text) => write_string(text, out),
         // Neither text needs escaping.
         Datum::Bytes(_) | Datum::Interval(_) => write_formatted(format_args!("\"{value}\""), out),
         Datum::Array(elements) => write_array(elements, out),

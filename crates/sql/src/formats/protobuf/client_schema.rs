@@ -32,17 +32,22 @@ fn message(name: &str, fields: &[(String, SqlType)], indent: &str, next: &mut us
 fn type_name(kind: &SqlType, indent: &str, next: &mut usize, nested: &mut Vec<String>) -> String {
     let simple = match kind {
         SqlType::Boolean => "bool",
-        SqlType::Integer => "int32",
+        SqlType::Smallint | SqlType::Integer => "int32",
         SqlType::Bigint => "int64",
-        SqlType::Double => "double",
-        SqlType::String | SqlType::Interval | SqlType::Uuid | SqlType::Json | SqlType::Jsonb => {
-            "string"
-        }
+        SqlType::Real | SqlType::Double => "double",
+        SqlType::String
+        | SqlType::Char(_)
+        | SqlType::Interval
+        | SqlType::Uuid
+        | SqlType::Json
+        | SqlType::Jsonb => "string",
         SqlType::Bytes => "bytes",
         SqlType::Decimal(..) | SqlType::Numeric => "confluent.type.Decimal",
         SqlType::Date => "google.type.Date",
-        SqlType::Time => "google.type.TimeOfDay",
-        SqlType::Timestamp => "google.protobuf.Timestamp",
+        SqlType::Time | SqlType::LocalTime => "google.type.TimeOfDay",
+        SqlType::Timestamp | SqlType::LocalTimestamp | SqlType::Timestamptz => {
+            "google.protobuf.Timestamp"
+        }
         SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
             let entry;
             let (suffix, fields) = match kind {

@@ -56,10 +56,11 @@ impl MessageWriter<'_> {
                 let name = self.name(kind, nested, indent);
                 let wrapper = match kind {
                     SqlType::Boolean => "BoolValue",
-                    SqlType::Integer => "Int32Value",
+                    SqlType::Smallint | SqlType::Integer => "Int32Value",
+                    SqlType::Real => "FloatValue",
                     SqlType::Bigint => "Int64Value",
                     SqlType::Double => "DoubleValue",
-                    SqlType::String => "StringValue",
+                    SqlType::String | SqlType::Char(_) => "StringValue",
                     _ if kind.is_text_in_ksqldb() => "StringValue",
                     SqlType::Bytes => "BytesValue",
                     _ => return name,
@@ -83,10 +84,12 @@ impl MessageWriter<'_> {
         };
         match kind {
             SqlType::Boolean => "bool".to_owned(),
-            SqlType::Integer => "int32".to_owned(),
+            SqlType::Smallint | SqlType::Integer => "int32".to_owned(),
+            SqlType::Real => "float".to_owned(),
             SqlType::Bigint => "int64".to_owned(),
             SqlType::Double => "double".to_owned(),
             SqlType::String
+            | SqlType::Char(_)
             | SqlType::Interval
             | SqlType::Uuid
             | SqlType::Json
@@ -106,8 +109,10 @@ impl MessageWriter<'_> {
                 imported("confluent/type/decimal.proto", "confluent.type.Decimal")
             }
             SqlType::Date => imported("google/type/date.proto", "google.type.Date"),
-            SqlType::Time => imported("google/type/timeofday.proto", "google.type.TimeOfDay"),
-            SqlType::Timestamp => {
+            SqlType::Time | SqlType::LocalTime => {
+                imported("google/type/timeofday.proto", "google.type.TimeOfDay")
+            }
+            SqlType::Timestamp | SqlType::LocalTimestamp | SqlType::Timestamptz => {
                 imported("google/protobuf/timestamp.proto", "google.protobuf.Timestamp")
             }
             SqlType::Struct(fields) => {

@@ -21,6 +21,7 @@ use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, CodecResult, LIST_VALUE};
 use crate::datum::Datum;
 use crate::time::DAY;
+use crate::types::SqlType;
 
 /// The parts of the columns and of the reader's schema that affect how a writer's message is read.
 #[derive(Default)]
@@ -137,16 +138,21 @@ fn well_known_fields(
         (Meaning::Date, Datum::Timestamp(time)) => (time % DAY == 0).then_some(time / DAY),
         (Meaning::Timestamp(_) | Meaning::Date, Datum::Time(_))
         | (Meaning::Time(_), Datum::Date(_)) => None,
+        _ if value.has_microseconds() => None,
         _ => exact::integer::<i64>(value),
+    };
+    let time_us = || match value {
+        _ if value.has_microseconds() => value.as_i64().map(i128::from),
+        _ => integer().map(|time_ms| i128::from(time_ms) * 1000),
     };
     let int32 = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
     let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     Ok(Some(match meaning(message) {
         Some(Meaning::Timestamp(_)) => {
-            let time = integer().ok_or_else(invalid)?;
+            let time = time_us().ok_or_else(invalid)?;
             vec![
-                ("seconds", Value::I64(time.div_euclid(1000))),
-                ("nanos", int32(time.rem_euclid(1000) * 1_000_000)),
+                ("seconds", Value::I64(time.div_euclid(1_000_000) as i64)),
+                ("nanos", int32(time.rem_euclid(1_000_000) as i64 * 1000)),
             ]
         }
         Some(Meaning::Date) => {
@@ -154,12 +160,16 @@ fn well_known_fields(
             vec![("year", int32(date.year)), ("month", int32(date.month)), ("day", int32(date.day))]
         }
         Some(Meaning::Time(_)) => {
-            let time = integer().filter(|time| (0..DAY).contains(time)).ok_or_else(invalid)?;
+            let is_time = |time: &i128| {
+                (0..i128::from(DAY) * 1000).contains(time) || matches!(value, Datum::LocalTime(_))
+            };
+            let time = time_us().filter(is_time).ok_or_else(invalid)? as i64;
+            let seconds = time / 1_000_000;
             vec![
-                ("hours", int32(time / 3_600_000)),
-                ("minutes", int32(time / 60_000 % 60)),
-                ("seconds", int32(time / 1000 % 60)),
-                ("nanos", int32(time % 1000 * 1_000_000)),
+                ("hours", int32(seconds / 3600)),
+                ("minutes", int32(seconds / 60 % 60)),
+                ("seconds", int32(seconds % 60)),
+                ("nanos", int32(time % 1_000_000 * 1000)),
             ]
         }
         Some(Meaning::Decimal { .. }) => {
@@ -264,6 +274,14 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
     let int32 = |number: i64| i32::try_from(number).unwrap_or_default();
     match meaning(&descriptor) {
         Some(Meaning::Timestamp(_)) => {
+            let time_us = part("seconds")
+                .checked_mul(1_000_000)
+                .and_then(|us| us.checked_add(part("nanos") / 1000));
+            if let Some(time) =
+                time_us.and_then(|time_us| exact::record_time(time_us, &SqlType::Timestamptz))
+            {
+                return time;
+            }
             let time = i128::from(part("seconds")) * 1000 + i128::from(part("nanos") / 1_000_000);
             return i64::try_from(time).map_or_else(|_| decimal(time.into(), 0), Datum::Timestamp);
         }
@@ -275,8 +293,9 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
         }
         Some(Meaning::Time(_)) => {
             let seconds = (part("hours") * 60 + part("minutes")) * 60 + part("seconds");
-            let time = seconds * 1000 + part("nanos") / 1_000_000;
-            return exact::time(time).unwrap_or(Datum::Bigint(time));
+            let time_us = seconds.saturating_mul(1_000_000).saturating_add(part("nanos") / 1000);
+            return exact::record_time(time_us, &SqlType::LocalTime)
+                .unwrap_or(Datum::Bigint(time_us / 1000));
         }
         Some(Meaning::Decimal { .. }) => {
             let unscaled = match message.get_field_by_name("value").as_deref() {

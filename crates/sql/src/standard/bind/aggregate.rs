@@ -66,6 +66,13 @@ impl Binder<'_> {
                         let bound = self.call(call, self.graph.text(part), &mut computed)?;
                         let column =
                             self.graph.add_column(self.label(part), bound.result, Role::Plain);
+                        self.graph.columns[column].is_record_time =
+                            matches!(&call.name[..], "MIN" | "MAX")
+                                && bound
+                                    .call
+                                    .arguments
+                                    .iter()
+                                    .all(|value| self.graph.columns[*value].is_record_time);
                         table_error = table_error.take().or(bound.table_error);
                         calls.push(bound.call);
                         results.push(column);

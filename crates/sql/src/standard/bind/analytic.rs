@@ -71,6 +71,17 @@ impl Binder<'_> {
                 [key] => self.graph.type_of(&key.expression)?,
                 _ => None,
             };
+            if let FrameDistance::Interval(length) = distance
+                && kind == Some(SqlType::Timestamptz)
+                && self.graph.depends_on_zone(length)
+            {
+                let construct = "RANGE with days or months in this time zone";
+                return unsupported(
+                    over.call.location,
+                    construct,
+                    "Use hours, or cast the sort key to TIMESTAMP.",
+                );
+            }
             let fits = kind.is_some_and(|kind| match distance {
                 FrameDistance::Count(_) => kind.is_numeric(),
                 FrameDistance::Interval(_) => kind.is_temporal() || kind == SqlType::Bigint,

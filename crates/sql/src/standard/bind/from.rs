@@ -1,6 +1,7 @@
 //! Binds the sources of a query: streams, tables, `WITH` names, subqueries and set operations.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::lists::rename;
 use super::scope::Field;
@@ -81,20 +82,33 @@ impl Binder<'_> {
             .planner
             .find_source(&from.name)
             .map_err(|error| with_location(from.location, error))?;
+        let is_postgresql = self.graph.is_postgresql();
+        let source =
+            if is_postgresql { Arc::new(source.with_microseconds()) } else { Arc::clone(source) };
         let mut fields = Vec::new();
         for (name, kind) in source.row_columns() {
             let is_declared_time = source.timestamp.as_ref().is_some_and(|time| time.name == name)
                 && kind != SqlType::String;
-            let is_view_column = source.view.is_some() && fields.len() < source.value().count();
+            let is_view_column = source.has_whole_values() && fields.len() < source.value().count();
             let is_time = source.kind == SourceKind::Stream
                 && (name == "ROWTIME" && !is_view_column || is_declared_time);
             let role = if is_time { Role::Time } else { Role::Plain };
             let is_hidden = !is_view_column && ROW_COLUMNS.iter().any(|(row, _)| *row == name);
-            let column = self.graph.add_column(&name, kind, role);
-            fields.push(Field { name, column, is_hidden, ..Field::default() });
+            let is_record_time = kind == SqlType::Bigint
+                && !is_view_column
+                && (is_declared_time || name == "ROWTIME" || WINDOW_COLUMNS.contains(&&name[..]));
+            let (shown, kind) = if is_postgresql {
+                (source.shown_name(&name), source.shown_type(&kind))
+            } else {
+                (name.clone(), kind)
+            };
+            let column = self.graph.add_column(&shown, kind, role);
+            self.graph.columns[column].is_record_time = is_record_time;
+            let synonym = Some(name).filter(|name| *name != shown);
+            fields.push(Field { name: shown, synonym, column, is_hidden, ..Field::default() });
         }
         let step = Step::Scan(source.clone(), fields.iter().map(|field| field.column).collect());
-        if source.view.is_some() {
+        if source.has_whole_values() {
             // A view's value has all its columns, which can have the names of pseudocolumns.
             fields.truncate(source.first_key_index());
             let mut names = BTreeSet::new();

@@ -6,6 +6,7 @@ use super::scope::{Field, Scope};
 use super::{Binder, Level};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::error::Result;
+use crate::names;
 use crate::parser::syntax::{Expr, Query, SelectItem};
 use crate::standard::error_at;
 use crate::types::SqlType;
@@ -45,12 +46,21 @@ impl Binder<'_> {
                 SelectItem::Expression(Expr::Column(source, name, location), None)
                     if let Some(field) = scope.field(source.as_deref(), name, *location)? =>
                 {
-                    let is_shared = scope.fields.iter().any(|other| {
-                        other.name == *name
-                            && other.column != field.column
-                            && other.source != field.source
-                    });
+                    let name = if location.is_folded { &field.name } else { name };
+                    let is_shared = !self.graph.is_postgresql()
+                        && scope.fields.iter().any(|other| {
+                            other.name == *name
+                                && other.column != field.column
+                                && other.source != field.source
+                        });
                     items.push(column_item(field, name, is_shared, level));
+                }
+                SelectItem::Expression(expression @ Expr::Field(_, name), None)
+                    if self.graph.is_postgresql() =>
+                {
+                    let expression = self.resolve(expression, scope)?;
+                    let name = self.field_spelling(&expression).unwrap_or_else(|| name.clone());
+                    items.push(Item { expression, name, synonym: None });
                 }
                 SelectItem::Expression(expression, alias) => {
                     let name = alias.clone().or_else(|| match expression {
@@ -91,6 +101,8 @@ impl Binder<'_> {
         scope: Scope<'_>,
         level: Level,
     ) -> Result<Vec<Item>> {
+        let source = source.map(|source| scope.alias(source));
+        let is_postgresql = self.graph.is_postgresql();
         let fields: Vec<_> = scope
             .fields
             .iter()
@@ -107,8 +119,12 @@ impl Binder<'_> {
                         && other.column != field.column
                 })
             };
-            let name = field.synonym.as_ref().filter(|_| is_repeated()).unwrap_or(&field.name);
-            items.push(column_item(field, name, query.has_join(), level));
+            let name = field
+                .synonym
+                .as_ref()
+                .filter(|_| !is_postgresql && is_repeated())
+                .unwrap_or(&field.name);
+            items.push(column_item(field, name, !is_postgresql && query.has_join(), level));
         }
         if level == Level::Outermost && self.graph.is_persistent_ksqldb() {
             items.retain(|item| !WINDOW_COLUMNS.contains(&&item.name[..]));
@@ -121,6 +137,16 @@ impl Binder<'_> {
             return Err(error_at(scope.location, message));
         }
         Ok(items)
+    }
+
+    /// Returns the name that a struct has for the field that an expression reads.
+    fn field_spelling(&self, expression: &Expr) -> Option<String> {
+        let Expr::Field(structure, name) = expression else { return None };
+        let Ok(Some(SqlType::Struct(mut fields))) = self.graph.type_of(structure) else {
+            return None;
+        };
+        let index = names::find(name, fields.iter().map(|(name, _)| &name[..]))?;
+        Some(fields.swap_remove(index).0)
     }
 
     fn struct_fields(&mut self, structure: &Expr, scope: Scope<'_>) -> Result<Vec<Item>> {

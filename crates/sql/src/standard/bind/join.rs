@@ -178,8 +178,12 @@ fn is_constant(value: &Expr) -> bool {
 
 /// Returns the type in which `=` compares values of two comparable types.
 pub(super) fn comparison_type(left: &SqlType, right: &SqlType) -> Option<SqlType> {
-    if left != right && [left, right].contains(&&SqlType::Date) {
+    let has_microseconds = left.has_microseconds() || right.has_microseconds();
+    if left != right && [left, right].contains(&&SqlType::Date) && !has_microseconds {
         return Some(SqlType::Timestamp);
+    }
+    if left != right && [left, right].contains(&&SqlType::Real) {
+        return wider(left, right).map(|_| SqlType::Double);
     }
     wider(left, right)
 }

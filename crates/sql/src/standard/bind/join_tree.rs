@@ -274,8 +274,9 @@ impl Binder<'_> {
         let mut shared = Vec::new();
         for name in names {
             let (left, right) = fields.split_at_mut(left_count);
-            let left = take_column(left, name, location)?;
-            let right = take_column(right, name, location)?;
+            let location = Location { is_folded: self.graph.is_postgresql(), ..location };
+            let (left, spelling) = take_column(left, name, location)?;
+            let (right, _) = take_column(right, name, location)?;
             let values = [left, right].map(Expr::Resolved);
             let equality = Expr::compare(Comparison::Equal, values[0].clone(), values[1].clone());
             self.check_condition(&equality, "USING", location)?;
@@ -285,27 +286,28 @@ impl Binder<'_> {
                 JoinType::Right => right,
                 JoinType::Full => self.column_for(Expr::call("COALESCE", values), merged)?,
             };
-            shared.push(Field { name: name.clone(), column, ..Field::default() });
+            let name = if self.graph.is_postgresql() { spelling } else { name.clone() };
+            shared.push(Field { name, column, ..Field::default() });
         }
         fields.splice(0..0, shared);
         Ok(terms)
     }
 }
 
-/// Returns the column that `USING` names on one side. From then on, its name needs a qualifier.
-fn take_column(fields: &mut [Field], name: &str, location: Location) -> Result<ColumnId> {
+/// Returns the column that `USING` names on one side, and its name, which then needs a qualifier.
+fn take_column(fields: &mut [Field], name: &str, location: Location) -> Result<(ColumnId, String)> {
     let scope = Scope { clause: "USING", fields, items: &[], location };
-    let Some(column) = scope.field(None, name, location)?.map(|field| field.column) else {
+    let Some(Field { column, name, .. }) = scope.field(None, name, location)?.cloned() else {
         return Err(error_at(
             location,
             format!("USING column '{name}' must exist on both sides of the join."),
         ));
     };
-    for field in fields.iter_mut().filter(|field| field.column == column && field.is_named(name)) {
+    for field in fields.iter_mut().filter(|field| field.column == column && field.is_named(&name)) {
         field.is_shadowed = true;
         field.is_merged = true;
     }
-    Ok(column)
+    Ok((column, name))
 }
 
 fn common_names(left: &[Field], right: &[Field]) -> Vec<String> {

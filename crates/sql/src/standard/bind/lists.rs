@@ -5,7 +5,6 @@ use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::functions::set_columns;
-use crate::functions::time_series::TIME_SERIES;
 use crate::parser::syntax::{Expr, FromSource, Location};
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
 use crate::standard::{error_at, with_location};
@@ -22,7 +21,8 @@ impl Binder<'_> {
         scope: Scope<'_>,
     ) -> Result<(Vec<TableFunction>, Vec<Field>)> {
         // As in PostgreSQL, the alias also names the only column.
-        let name = if arrays.len() == 1 { &source.alias } else { "UNNEST" };
+        let name =
+            &if arrays.len() == 1 { source.alias.clone() } else { self.graph.folded("UNNEST") };
         let mut named = Vec::new();
         for array in arrays {
             if let Expr::Call(function, arguments) = array
@@ -31,32 +31,30 @@ impl Binder<'_> {
                 let arguments = arguments.iter().map(|value| self.resolve_scalar(value, scope));
                 let arguments: Vec<_> = arguments.collect::<Result<_>>()?;
                 for (column, function) in columns {
-                    let name = if column.is_empty() { name } else { column };
+                    let name =
+                        if column.is_empty() { name.clone() } else { self.graph.folded(column) };
                     named.push((name, Expr::call(&function, arguments.clone())));
                 }
                 continue;
             }
-            let array = self.resolve_scalar(array, scope)?;
-            named.push((name, self.time_series(&array)?.unwrap_or(array)));
+            named.push((name.to_owned(), self.resolve_scalar(array, scope)?));
         }
         let has_one_column = named.len() == 1;
         if has_ordinality {
             let lengths =
                 named.iter().map(|(_, array)| Expr::call("ARRAY_LENGTH", [array.clone()]));
             let longest = Expr::call("GREATEST", lengths.collect::<Vec<_>>());
-            named.push(("ORDINALITY", Expr::call("ARRAY_SERIES", [bigint(1), longest])));
+            named.push((
+                self.graph.folded("ORDINALITY"),
+                Expr::call("ARRAY_SERIES", [bigint(1), longest]),
+            ));
         }
         let mut calls = Vec::new();
         let mut fields = Vec::new();
         for (name, array) in named {
-            let call = self.explode(name, array, source.location)?;
+            let call = self.explode(&name, array, source.location)?;
             let source = source.alias.clone();
-            fields.push(Field {
-                source,
-                name: name.to_owned(),
-                column: call.result,
-                ..Field::default()
-            });
+            fields.push(Field { source, name, column: call.result, ..Field::default() });
             calls.push(call);
         }
         if pads {
@@ -67,22 +65,6 @@ impl Binder<'_> {
             fields[0].synonym = Some(source.alias.clone());
         }
         Ok((calls, fields))
-    }
-
-    /// Returns the call for a series whose step is an interval, or a string that spells one.
-    fn time_series(&self, array: &Expr) -> Result<Option<Expr>> {
-        let Expr::Call(name, arguments) = array else { return Ok(None) };
-        let ("ARRAY_SERIES", [start, end, step]) = (&name[..], &arguments[..]) else {
-            return Ok(None);
-        };
-        if !matches!(self.graph.type_of(step)?, Some(SqlType::Interval | SqlType::String)) {
-            return Ok(None);
-        }
-        let bound = |time: &Expr| {
-            let is_date = self.graph.type_of(time)? == Some(SqlType::Date);
-            self.convert(time.clone(), is_date.then_some(&SqlType::Timestamp))
-        };
-        Ok(Some(Expr::call(TIME_SERIES, [bound(start)?, bound(end)?, step.clone()])))
     }
 
     pub(super) fn values(&mut self, rows: &[Vec<Expr>], location: Location) -> Result<Selection> {
@@ -105,7 +87,7 @@ impl Binder<'_> {
             if is_untyped {
                 values[0] = Expr::Cast(Box::new(Expr::Literal(Datum::Null)), SqlType::String);
             }
-            let name = format!("COLUMN{}", index + 1);
+            let name = self.graph.folded(&format!("COLUMN{}", index + 1));
             let call = self.explode(&name, Expr::Array(values), location)?;
             if is_untyped {
                 self.graph.columns[call.result].role = Role::UntypedNull;

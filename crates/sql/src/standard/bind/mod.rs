@@ -29,7 +29,7 @@ use super::expressions::{conjuncts, is_same, volatile_function};
 use super::graph::{ColumnId, Graph, RelationId, Role, Step};
 use super::plan::SortKey;
 use super::{error_at, with_location};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::parser::syntax::{Expr, Location, Query};
 use crate::planner::check_not_interval;
 use crate::stack::ensure_stack;
@@ -125,6 +125,9 @@ impl Binder<'_> {
         level: Level,
         outer_fields: &[Field],
     ) -> Result<Selection> {
+        if let Some(refusal) = &query.refusal {
+            return Err(Error::clone(refusal));
+        }
         let outer = self.named.len();
         self.with_clause(query)?;
         let selection = ensure_stack(|| self.select(query, level, outer_fields));

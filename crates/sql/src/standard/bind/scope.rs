@@ -8,10 +8,9 @@ use super::items::Item;
 use super::order::without_default_nulls;
 use super::{Binder, one_time_only};
 use crate::error::{Error, Result, SqlState, refuse};
+use crate::names::are_similar;
 use crate::parser::syntax::{AggregateExpr, Comparison, Expr, Location, SubqueryKind};
-use crate::parser::syntax::{CONCATENATION, TYPE_LIMIT};
 use crate::parser::{COPIED_TERMS_MAX, Names};
-use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{find, integer, is_same, replace_columns};
 use crate::standard::graph::ColumnId;
@@ -23,7 +22,8 @@ pub(in crate::standard) struct Field {
     /// The alias of the source. Empty if it has none.
     pub source: String,
     pub name: String,
-    /// A second name: a subquery's `a.id` from a join is both `ID` and, as in ksqlDB, `A_ID`.
+    /// A second name, such as the stored spelling of a name that is shown in lowercase. In a query
+    /// of an earlier release, a subquery's `a.id` from a join is both `ID` and `A_ID`.
     pub synonym: Option<String>,
     pub column: ColumnId,
     /// Whether `*` omits the column, as it does `ROWTIME`.
@@ -40,10 +40,29 @@ impl Field {
     }
 }
 
+/// Returns the entries that a name finds: by their name, by their synonym, or else, if the name has
+/// no quotes, by a name that differs in case.
+fn named<'n, T>(
+    entries: impl Iterator<Item = T> + Clone,
+    names: impl Fn(&T) -> (&'n str, Option<&'n str>),
+    name: &str,
+    location: Location,
+) -> Vec<T> {
+    let mut found: Vec<_> = entries.clone().filter(|entry| names(entry).0 == name).collect();
+    if found.is_empty() {
+        found.extend(entries.clone().filter(|entry| names(entry).1 == Some(name)));
+    }
+    if found.is_empty() && location.is_folded {
+        found.extend(entries.filter(|entry| are_similar(names(entry).0, name)));
+    }
+    found
+}
+
 /// The names of a clause and of the enclosing queries.
 pub(super) struct VisibleNames<'v> {
     scope: Scope<'v>,
     outer: &'v [Vec<Field>],
+    ignores_case: bool,
 }
 
 impl VisibleNames<'_> {
@@ -54,12 +73,15 @@ impl VisibleNames<'_> {
 
 impl Names for VisibleNames<'_> {
     fn has_column(&self, name: &str) -> bool {
-        self.fields().any(|field| field.is_named(name))
-            || self.scope.items.iter().any(|item| item.name == name)
+        self.fields().any(|field| {
+            field.is_named(name) || self.ignores_case && are_similar(&field.name, name)
+        }) || self.scope.items.iter().any(|item| item.name == name)
     }
 
     fn has_source(&self, alias: &str) -> bool {
-        self.fields().any(|field| field.source == alias)
+        self.fields().any(|field| {
+            field.source == alias || self.ignores_case && are_similar(&field.source, alias)
+        })
     }
 }
 
@@ -75,26 +97,35 @@ pub(super) struct Scope<'s> {
 }
 
 impl Scope<'_> {
+    /// Returns the alias that a qualifier names, which can differ in case.
+    pub fn alias<'a>(&'a self, qualifier: &'a str) -> &'a str {
+        let mut aliases = self.fields.iter().map(|field| &field.source[..]);
+        let exact = aliases.clone().find(|alias| *alias == qualifier);
+        exact.or_else(|| aliases.find(|alias| are_similar(alias, qualifier))).unwrap_or(qualifier)
+    }
+
     pub fn field(
         &self,
         source: Option<&str>,
         name: &str,
         location: Location,
     ) -> Result<Option<&Field>> {
-        let candidates = || {
-            self.fields
-                .iter()
-                .filter(|field| source.map_or(!field.is_shadowed, |source| field.source == source))
-        };
-        let mut found: Vec<_> = candidates().filter(|field| field.name == name).collect();
-        if found.is_empty() {
-            found.extend(candidates().filter(|field| field.synonym.as_deref() == Some(name)));
-        }
+        let source = source.map(|source| self.alias(source));
+        let candidates = self
+            .fields
+            .iter()
+            .filter(|field| source.map_or(!field.is_shadowed, |source| field.source == source));
+        let found =
+            named(candidates, |field| (&field.name, field.synonym.as_deref()), name, location);
         if found.iter().all(|field| field.column == found[0].column) {
             return Ok(found.first().copied());
         }
         let qualified = |field: &&Field| {
-            let name = field.synonym.as_ref().unwrap_or(&field.name);
+            let name = field
+                .synonym
+                .as_ref()
+                .filter(|other| !are_similar(other, &field.name))
+                .unwrap_or(&field.name);
             if field.source.is_empty() { name.clone() } else { format!("{}.{name}", field.source) }
         };
         let names: Vec<_> = found.iter().map(qualified).collect();
@@ -122,10 +153,13 @@ impl Scope<'_> {
             return Ok(Some(position - 1));
         }
         let Expr::Column(None, name, location) = expression else { return Ok(None) };
-        let is_exact = items.iter().any(|item| item.name == *name);
-        let mut found = items.iter().enumerate().filter(|(_, item)| {
-            if is_exact { item.name == *name } else { item.synonym.as_ref() == Some(name) }
-        });
+        let found = named(
+            items.iter().enumerate(),
+            |(_, item)| (&item.name, item.synonym.as_deref()),
+            name,
+            *location,
+        );
+        let mut found = found.into_iter();
         let Some((index, first)) = found.next() else { return Ok(None) };
         if found.any(|(_, other)| !is_same(&other.expression, &first.expression)) {
             return Err(error_at(
@@ -143,10 +177,10 @@ impl Scope<'_> {
         let message = format!("{} column '{prefix}{name}' cannot be resolved.", self.clause);
         let error = error_at(location, message).with_state(SqlState::UndefinedColumn);
         match source {
-            Some(source) if !self.fields.iter().any(|field| field.source == source) => {
+            Some(source) if !self.fields.iter().any(|field| are_similar(&field.source, source)) => {
                 error.with_hint(format!("'{source}' is not a valid stream/table name or alias."))
             }
-            _ if name == "WINDOW_TIME" => error.with_hint(
+            _ if name.eq_ignore_ascii_case("WINDOW_TIME") => error.with_hint(
                 "Use window_end, which is a time column and 1 ms later than Flink's window_time.",
             ),
             _ => error.with_suggestion(nearest(name, names)),
@@ -156,7 +190,7 @@ impl Scope<'_> {
 
 impl Binder<'_> {
     pub(super) fn names<'v>(&'v self, scope: Scope<'v>) -> VisibleNames<'v> {
-        VisibleNames { scope, outer: &self.outer_fields }
+        VisibleNames { scope, outer: &self.outer_fields, ignores_case: self.graph.is_postgresql() }
     }
 
     /// Replaces names with column IDs, and turns every aggregate call into [`Expr::Aggregate`].
@@ -184,19 +218,14 @@ impl Binder<'_> {
                         return Ok(Some(Expr::Outer(field.column)));
                     }
                 }
+                if source.is_none()
+                    && name == "user"
+                    && location.is_folded
+                    && functions.is_known("CURRENT_USER")
+                {
+                    return Ok(Some(Expr::call("CURRENT_USER", [])));
+                }
                 Err(scope.unresolved(source.as_deref(), name, *location))
-            }
-            // A stored view may select one notation and group by the other.
-            Expr::Call(name, arguments)
-                if name == CONCATENATION && self.graph.planner.rules != Rules::Postgresql =>
-            {
-                let call = Expr::Call("CONCAT".to_owned(), arguments.clone());
-                ensure_stack(|| self.resolve(&call, scope)).map(Some)
-            }
-            Expr::Call(name, arguments)
-                if name == TYPE_LIMIT && self.graph.planner.rules != Rules::Postgresql =>
-            {
-                ensure_stack(|| self.resolve(&arguments[0], scope)).map(Some)
             }
             Expr::Call(name, arguments) if functions.is_aggregate(name) || name == GROUPING => {
                 let arguments =

@@ -198,7 +198,9 @@ impl Binder<'_> {
     /// Makes `WINDOWSTART` and `WINDOWEND` refer to the query's own windows.
     fn add_bounds(&mut self, query: &Query, fields: &mut Vec<Field>) -> Vec<ColumnId> {
         let add = |name: &str| {
+            let name = &self.graph.folded(name)[..];
             let column = self.graph.add_column(name, SqlType::Bigint, Role::Plain);
+            self.graph.columns[column].is_record_time = true;
             fields.retain(|field| field.name != name || field.source != query.from.alias);
             // A joined windowed table keeps its own bounds under its alias.
             let mut inputs: Vec<_> = query.inputs().collect();
@@ -257,16 +259,21 @@ impl Binder<'_> {
         self.add_table_functions(input, calls, location)
     }
 
-    /// Replaces the result's columns with their text where ksqlDB lacks their type.
+    /// Replaces the result's columns with their text where ksqlDB lacks their type. Its timestamps
+    /// are in UTC.
     fn format_for_ksqldb_clients(
         &mut self,
         input: RelationId,
         columns: &mut [ColumnId],
         location: Location,
     ) -> Result<RelationId> {
+        let is_utc = self.graph.zone().is_utc();
         let mut computed = Computed::new();
         for column in columns {
-            let kind = self.graph.columns[*column].kind.for_ksqldb_clients();
+            let kind = self.graph.columns[*column].kind.map_scalars(&str::to_owned, &|kind| {
+                let is_text = kind.is_text_in_ksqldb() || kind.has_zone() && !is_utc;
+                if is_text { SqlType::String } else { kind.clone() }
+            });
             if kind != self.graph.columns[*column].kind {
                 *column = self.column_for(
                     Expr::Cast(Box::new(Expr::Resolved(*column)), kind),

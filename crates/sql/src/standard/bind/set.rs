@@ -87,7 +87,7 @@ impl Binder<'_> {
         let mut branches: Vec<_> =
             queries.iter().map(|query| self.query(query, level)).collect::<Result<_>>()?;
         let width = branches[0].visible().count();
-        let is_time = |field: &Field| field.is_hidden && field.name == "ROWTIME";
+        let is_time = |field: &Field| field.is_hidden && field.is_named("ROWTIME");
         let keeps_time = operator == SetOperator::UNION_ALL
             && branches.iter().all(|branch| branch.fields.iter().any(is_time));
         for (branch, query) in branches.iter_mut().zip(queries) {
@@ -147,7 +147,8 @@ impl Binder<'_> {
                 common = SqlType::Timestamp;
                 continue;
             }
-            let is_compatible = *kind == common || has_numbers(kind) && has_numbers(&common);
+            let is_compatible =
+                *kind == common || family(kind).is_some_and(|own| Some(own) == family(&common));
             let rules = self.graph.planner.rules;
             common = common_type(&common, kind, rules).filter(|_| is_compatible).ok_or_else(|| {
                 let message = format!(
@@ -160,12 +161,23 @@ impl Binder<'_> {
         let role = [Role::Time, Role::WindowBound, Role::UntypedNull]
             .into_iter()
             .find(|role| columns().all(|column| column.role == *role));
-        Ok(self.graph.add_column(name, common, role.unwrap_or(Role::Plain)))
+        let is_record_time = columns().all(|column| column.is_record_time);
+        let column = self.graph.add_column(name, common, role.unwrap_or(Role::Plain));
+        self.graph.columns[column].is_record_time = is_record_time;
+        Ok(column)
     }
 }
 
-fn has_numbers(kind: &SqlType) -> bool {
-    kind.is_numeric() || matches!(kind, SqlType::Array(element) if element.is_numeric())
+/// Returns the same type for the types that a set operation can combine.
+fn family(kind: &SqlType) -> Option<SqlType> {
+    match kind {
+        SqlType::Array(element) => family(element),
+        SqlType::Date | SqlType::LocalTimestamp | SqlType::Timestamptz => {
+            Some(SqlType::Timestamptz)
+        }
+        _ if kind.is_string() => Some(SqlType::String),
+        _ => kind.is_numeric().then_some(SqlType::Numeric),
+    }
 }
 
 /// Rejects a branch that does not have `width` columns.

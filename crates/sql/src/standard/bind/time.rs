@@ -2,6 +2,7 @@
 
 use super::scope::{Field, Scope};
 use super::{Binder, Computed, Level, Selection};
+use crate::batch::IntegerKind;
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{
@@ -45,13 +46,25 @@ impl Binder<'_> {
         let partition =
             without_duplicates(function.partition_by.iter().map(column).collect::<Result<_>>()?);
         let input = self.compute(relation, computed, location)?;
-        let bounds = BOUND_NAMES.map(|name| {
-            let column = self.graph.add_column(name, SqlType::Timestamp, Role::WindowBound);
+        let bound_type = match self.graph.columns[time.column].kind {
+            SqlType::LocalTimestamp => SqlType::LocalTimestamp,
+            _ if self.graph.is_postgresql() => SqlType::Timestamptz,
+            _ => SqlType::Timestamp,
+        };
+        let bounds = BOUND_NAMES.map(|synonym| {
+            let name = self.graph.folded(synonym);
+            let column = self.graph.add_column(&name, bound_type.clone(), Role::WindowBound);
             fields.retain(|field| field.name != name);
-            fields.push(Field { name: name.to_owned(), column, ..Field::default() });
+            let synonym = Some(synonym.to_owned()).filter(|synonym| *synonym != name);
+            fields.push(Field { name, synonym, column, ..Field::default() });
             column
         });
-        let step = Step::Windows { windows: Windows { kind, time }, partition, bounds };
+        let bound_kind = IntegerKind::from_type(&bound_type).expect("a time is held as an integer");
+        let step = Step::Windows {
+            windows: Windows { kind, time, bounds: bound_kind },
+            partition,
+            bounds,
+        };
         Ok(Selection::new(self.graph.add(step, vec![input], location)?, fields))
     }
 
@@ -131,7 +144,9 @@ impl Binder<'_> {
 
     fn milliseconds(&self, time: &Expr) -> Result<Expr> {
         Ok(match self.graph.type_of(time)? {
-            Some(SqlType::Timestamp) => Expr::Call("UNIX_TIMESTAMP".to_owned(), vec![time.clone()]),
+            Some(SqlType::Timestamp | SqlType::Timestamptz) => {
+                Expr::Call("UNIX_TIMESTAMP".to_owned(), vec![time.clone()])
+            }
             _ => time.clone(),
         })
     }

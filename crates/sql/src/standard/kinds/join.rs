@@ -12,6 +12,12 @@ use crate::standard::unsupported;
 const BOUNDS_EXAMPLE: &str = "b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + INTERVAL '1' HOUR";
 
 pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> Result<Timing> {
+    let times =
+        graph.relations[id].inputs.iter().flat_map(|input| timings[*input].times.keys().copied());
+    let fine = times
+        .filter(|time| graph.columns.get(*time).is_some_and(|time| time.kind.has_microseconds()))
+        .collect();
+    let has_fixed_days = graph.zone().is_fixed();
     let is_continuous = graph.is_continuous();
     let form = graph.form;
     let mut kinds = [0, 1].map(|side| graph.relations[graph.relations[id].inputs[side]].kind);
@@ -32,7 +38,12 @@ pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) 
             std::mem::swap(&mut equality.left, &mut equality.right);
         }
     }
-    let times = JoinTimes { left: &timings[inputs[0]], right: &timings[inputs[1]] };
+    let times = JoinTimes {
+        left: &timings[inputs[0]],
+        right: &timings[inputs[1]],
+        fine: &fine,
+        has_fixed_days,
+    };
     join.method = match (kinds, join.kind) {
         _ if let Some(bounds) = take_bounds(join, filters, times) => JoinMethod::Interval(bounds),
         _ if join.is_temporal => lookup(times.left),

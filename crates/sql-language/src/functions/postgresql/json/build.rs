@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::built;
+use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 use crate::functions::whole_group::add_whole_group;
 use crate::functions::{CallResult, FunctionRegistry};
@@ -45,9 +46,17 @@ fn register_aggregates(functions: &mut FunctionRegistry) {
         }),
     ];
     for (name, params, result, build) in aggregates {
-        add_whole_group(functions, name, params, move |_| {
-            let function = move |values: &[Datum]| {
-                if values.is_empty() { Ok(Datum::Null) } else { build(values) }
+        add_whole_group(functions, name, params, move |inputs| {
+            let has_zone = inputs.arguments.iter().any(SqlType::has_zone);
+            let zone = has_zone.then(|| datetime::session_zone(inputs.settings)).transpose()?;
+            let function = move |values: &[Datum]| match &zone {
+                _ if values.is_empty() => Ok(Datum::Null),
+                None => build(values),
+                Some(zone) => {
+                    let text = |instant: &Datum| datetime::json_text(instant, zone);
+                    let local = |value| text_form::with_instants_as_text(value, &text);
+                    build(&values.iter().map(local).collect::<Vec<_>>())
+                }
             };
             Ok((result.clone(), Arc::new(function)))
         });
@@ -71,7 +80,10 @@ fn pairs(values: &[Datum]) -> Result<&[[Datum; 2]], String> {
 fn string(value: &Datum) -> Cow<'_, str> {
     match value {
         Datum::Boolean(value) => value.to_string().into(),
-        Datum::Timestamp(_) => text_form::text(value).replacen(' ', "T", 1).into(),
+        Datum::Timestamp(ms) => {
+            string(&Datum::Timestamptz(ms.saturating_mul(1000))).into_owned().into()
+        }
+        _ if let Some(text) = datetime::json_text(value, &Zone::UTC) => text.into(),
         _ => text_form::text(value),
     }
 }
@@ -86,17 +98,14 @@ fn key(value: &Datum) -> Result<Cow<'_, str>, String> {
     }
 }
 
-/// Returns the key for a struct's field. An unquoted name is lowercase, as in PostgreSQL.
-fn field_key(name: &str) -> String {
-    if name.contains(char::is_lowercase) { name.to_owned() } else { name.to_lowercase() }
-}
-
 /// Converts a value as `TO_JSONB` does, except that NULL becomes JSON's null.
 pub fn to_jsonb(value: &Datum) -> Result<Jsonb, String> {
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Boolean(value) => Jsonb::Boolean(*value),
-        Datum::Double(_) if let Some(number) = numeric::parse(&text_form::text(value)) => {
+        Datum::Real(_) | Datum::Double(_)
+            if let Some(number) = numeric::parse(&text_form::text(value)) =>
+        {
             Jsonb::Number(number)
         }
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => {
@@ -109,7 +118,7 @@ pub fn to_jsonb(value: &Datum) -> Result<Jsonb, String> {
         Datum::Map(entries) => Jsonb::object(entries.iter().map(member).collect::<Result<_, _>>()?),
         Datum::Struct(fields) => {
             let field = |(name, value): &(Arc<str>, Datum)| {
-                Ok::<_, String>((field_key(name).into(), to_jsonb(value)?))
+                Ok::<_, String>((Arc::clone(name), to_jsonb(value)?))
             };
             Jsonb::object(fields.iter().map(field).collect::<Result<_, _>>()?)
         }
@@ -136,7 +145,9 @@ fn text(value: &Datum) -> String {
     let member = |key: &str, value: &Datum| format!("{}:{}", quoted(key), text(value));
     match value {
         Datum::Null => "null".to_owned(),
-        Datum::Double(number) if number.is_finite() => text_form::text(value).into_owned(),
+        Datum::Real(_) | Datum::Double(_) if value.as_f64().is_some_and(f64::is_finite) => {
+            text_form::text(value).into_owned()
+        }
         Datum::Boolean(_)
         | Datum::Integer(_)
         | Datum::Bigint(_)
@@ -148,7 +159,7 @@ fn text(value: &Datum) -> String {
             object(entries.iter().map(|(key, value)| member(&string(key), value)).collect())
         }
         Datum::Struct(fields) => {
-            object(fields.iter().map(|(name, value)| member(&field_key(name), value)).collect())
+            object(fields.iter().map(|(name, value)| member(name, value)).collect())
         }
         other => quoted(&string(other)).to_string(),
     }

@@ -11,6 +11,7 @@ use ottla_java::decimal::Decimal;
 use super::exact_sum::{ExactSum, read_wide, write_wide};
 use crate::batch::{ValueRef, Vector};
 use crate::datum::{Datum, Row};
+use crate::expression::cast::convert;
 use crate::functions::CallResult;
 use crate::functions::aggregate::Fold;
 use crate::numeric;
@@ -174,6 +175,7 @@ impl Kernel for IntegerSum {
 /// `SUM` or `AVG` of doubles. Stores the count and the [`ExactSum`].
 pub(crate) struct DoubleSum {
     pub is_average: bool,
+    pub result: SqlType,
 }
 
 impl Kernel for DoubleSum {
@@ -197,6 +199,9 @@ impl Kernel for DoubleSum {
         Ok(match sum.count {
             0 => Datum::Null,
             count if self.is_average => Datum::Double(sum.value.to_double() / count as f64),
+            _ if self.result == SqlType::Real => {
+                convert(&Datum::Double(sum.value.to_double()), &self.result)?
+            }
             _ => Datum::Double(sum.value.to_double()),
         })
     }

@@ -161,10 +161,8 @@ impl Call {
         let is_average = call.name == "AVG";
         let function = match (&call.name[..], &types[..]) {
             ("COUNT", [] | [_]) => Function::Count,
-            ("SUM" | "AVG", [SqlType::Integer | SqlType::Bigint]) => {
-                Function::IntegerSum { is_average }
-            }
-            ("SUM" | "AVG", [SqlType::Double]) => Function::DoubleSum { is_average },
+            ("SUM" | "AVG", [kind]) if kind.is_integer() => Function::IntegerSum { is_average },
+            ("SUM" | "AVG", [kind]) if kind.is_floating() => Function::DoubleSum { is_average },
             ("SUM", [SqlType::Decimal(..)]) => Function::DecimalSum,
             ("MIN" | "MAX", [_]) => Function::Extreme { is_max: call.name == "MAX" },
             _ => match (call.fold.statistic(), types.first()) {
@@ -260,7 +258,9 @@ impl Call {
             Function::IntegerSum { is_average } => {
                 States::boxed(self, IntegerSum { is_average, result: result.clone() })
             }
-            Function::DoubleSum { is_average } => States::boxed(self, DoubleSum { is_average }),
+            Function::DoubleSum { is_average } => {
+                States::boxed(self, DoubleSum { is_average, result: result.clone() })
+            }
             Function::Extreme { is_max } => {
                 States::boxed(self, Extreme { is_max, collation: self.rules.collation() })
             }

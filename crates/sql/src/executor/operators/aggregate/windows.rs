@@ -68,9 +68,10 @@ impl WindowRules {
     pub fn bounds(&self, window: Window) -> impl Iterator<Item = Datum> + use<> {
         let bounds = match self.windowing {
             Windowing::Clause { .. } => Some([window.start, window.end].map(Datum::Bigint)),
-            Windowing::Function(_) => {
-                Some([window.start, self.exclusive_end(window)].map(Datum::Timestamp))
-            }
+            Windowing::Function(Windows { bounds, .. }) => Some(
+                [window.start, self.exclusive_end(window)]
+                    .map(|time| bounds.at_ms(time).to_datum()),
+            ),
             Windowing::Bounds(_) => None,
         };
         bounds.into_iter().flatten()

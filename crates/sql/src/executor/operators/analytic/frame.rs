@@ -6,6 +6,7 @@ use ottla_java::decimal::Decimal;
 
 use crate::batch::{Batch, SortKey};
 use crate::datum::Datum;
+use crate::interval::Interval;
 use crate::parser::syntax::{FrameBound, FrameDistance, FrameUnit, WindowFrame};
 use crate::time::DAY;
 
@@ -111,12 +112,14 @@ fn negated(distance: FrameDistance) -> FrameDistance {
     }
 }
 
-/// Converts integers and times to `BIGINT`, so that distances can be added to them.
+/// Converts a value to the widest type of its unit, so that distances can be added to them.
 fn measure(value: Datum) -> Datum {
     match value {
         Datum::Date(days) => Datum::Bigint(i64::from(days) * DAY),
         Datum::Integer(number) | Datum::Time(number) => Datum::Bigint(number.into()),
         Datum::Timestamp(instant) => Datum::Bigint(instant),
+        Datum::Real(number) => Datum::Double(number.into()),
+        Datum::Timestamptz(time_us) | Datum::LocalTime(time_us) => Datum::LocalTimestamp(time_us),
         other => other,
     }
 }
@@ -135,6 +138,15 @@ fn shifted(value: Datum, distance: FrameDistance) -> Datum {
         (Datum::Bigint(instant), FrameDistance::Interval(length)) => Datum::Bigint(
             length.add_to(instant).unwrap_or_else(|| instant.saturating_add(length.length_ms())),
         ),
+        (Datum::LocalTimestamp(time_us), FrameDistance::Interval(length)) => {
+            let moved_ms = Interval { us: 0, ..length }.add_to(time_us.div_euclid(1000));
+            let moved_us = moved_ms.map_or(i128::from(time_us) + length.length_us(), |moved_ms| {
+                i128::from(moved_ms) * 1000
+                    + i128::from(time_us.rem_euclid(1000))
+                    + i128::from(length.us)
+            });
+            Datum::LocalTimestamp(moved_us.clamp(i64::MIN.into(), i64::MAX.into()) as i64)
+        }
         _ => unreachable!("the planner checks that the distance fits the sort key"),
     }
 }

@@ -40,14 +40,16 @@ enum Method {
 }
 
 impl OverFunction {
-    pub fn new(call: &OverCall, input: &Node, result: &SqlType) -> Self {
+    pub fn new(call: &OverCall, input: &Node, result: &SqlType, units_per_ms: i64) -> Self {
         let frame = match call {
             OverCall::Aggregate(_, frame) => *frame,
             OverCall::Lag { offset, .. } => Frame::Rows(Some(*offset)),
         };
         let preceding = match frame {
             Frame::Rows(rows) => rows.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)),
-            Frame::Range(range_ms) => range_ms,
+            Frame::Range(range_ms) => {
+                range_ms.map(|range_ms| range_ms.saturating_mul(units_per_ms))
+            }
         };
         let method = match call {
             OverCall::Aggregate(call, _) => {
@@ -73,7 +75,7 @@ impl OverFunction {
     }
 
     /// Returns the length of a bounded `RANGE` frame.
-    pub fn range_ms(&self) -> Option<i64> {
+    pub fn range(&self) -> Option<i64> {
         self.preceding.filter(|_| self.is_range)
     }
 
