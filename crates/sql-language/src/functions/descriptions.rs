@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 265] = [
+const DESCRIPTIONS: [(&str, &str); 281] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     (
@@ -43,7 +43,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ),
     (
         "ARRAY_SERIES",
-        "Like GENERATE_SERIES, but empty if the step, which defaults to 1, leads away from the end.",
+        "An array of the numbers from a start to an end. It is empty if the step, which defaults to 1, leads away from the end.",
     ),
     ("ARRAY_SORT", "The sorted array, with nulls last. The second argument is 'ASC' or 'DESC'."),
     ("ARRAY_TO_JSON", "Converts an array to JSON. Not in ksqlDB statements."),
@@ -81,6 +81,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
         "CHR",
         "The character for a code point. A ksqlDB statement also accepts an escape sequence such as '\\u0041'.",
     ),
+    ("CLOCK_TIMESTAMP", "The time at which the function is called. Not in ksqlDB statements."),
     ("COALESCE", "The first argument that is not null."),
     ("COLLECT_LIST", "All values of the group, as an array."),
     ("COLLECT_SET", "The distinct values of the group, as an array."),
@@ -103,9 +104,18 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
         "CUBE_EXPLODE",
         "A row for each combination of the elements, with nulls for the omitted elements.",
     ),
-    ("CURRENT_DATE", "Today's date in UTC. The parentheses are optional."),
-    ("CURRENT_TIME", "The time of day in UTC. The parentheses are optional."),
-    ("DATE", "The date of a timestamp, in UTC."),
+    (
+        "CURRENT_DATE",
+        "Today's date in the session's time zone, or in UTC in a ksqlDB statement. The parentheses are optional.",
+    ),
+    (
+        "CURRENT_TIME",
+        "The time of day in UTC, in a ksqlDB statement. Other queries have LOCALTIME.",
+    ),
+    (
+        "DATE",
+        "The date of a timestamp in the session's time zone, or in UTC in a ksqlDB statement.",
+    ),
     ("DATEADD", "Adds a number of units, such as DAYS, to a date."),
     ("DATESUB", "Subtracts a number of units, such as DAYS, from a date."),
     ("DATETOSTRING", "Formats days since the Unix epoch as a string. Superseded by FORMAT_DATE."),
@@ -113,7 +123,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("DATE_PART", "Like EXTRACT, with fractions of a second, as in DATE_PART('hour', ts)."),
     (
         "DATE_TRUNC",
-        "The start of the 'year', 'quarter', 'month', 'week', 'day', 'hour', 'minute' or 'second'. The time zone defaults to UTC.",
+        "The start of a unit, such as 'month', 'week', 'day' or 'hour'. The time zone defaults to the session's, or to UTC in a ksqlDB statement.",
     ),
     ("DEGREES", "Converts radians to degrees."),
     ("DIV", "The integer part of a quotient. Not in ksqlDB statements."),
@@ -136,7 +146,10 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("EVERY", "Same as BOOL_AND."),
     ("EXP", "The number e raised to the argument."),
     ("EXPLODE", "A row for each element."),
-    ("EXTRACT", "A field of a date or time in UTC, as in EXTRACT(HOUR FROM ts)."),
+    (
+        "EXTRACT",
+        "A field of a date, time or interval, as in EXTRACT(HOUR FROM ts). An instant has the session's time zone, or UTC in a ksqlDB statement.",
+    ),
     ("EXTRACTJSONFIELD", "The value at a path, such as '$.address.city', in a JSON string."),
     ("FIELD", "Position of the first argument among the remaining arguments, or 0 if not found."),
     ("FILTER", "Elements or entries for which a lambda is true."),
@@ -159,7 +172,10 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("FROM_DAYS", "Converts days since the Unix epoch to a date."),
     ("FROM_UNIXTIME", "Converts milliseconds since the Unix epoch to a timestamp."),
     ("GCD", "Greatest common divisor. Not in ksqlDB statements."),
-    ("GENERATE_SERIES", "The integers from a start value to an end value, with an optional step."),
+    (
+        "GENERATE_SERIES",
+        "A row for each number or timestamp from a start to an end, with an optional step. In a ksqlDB statement, an array of integers.",
+    ),
     ("GEN_RANDOM_UUID", "A random value of the type UUID. Not in ksqlDB statements."),
     (
         "GEO_DISTANCE",
@@ -182,6 +198,10 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     (
         "IN_ARRAY",
         "The same as value = ANY (array). Unlike ARRAY_CONTAINS, it treats NULL as unknown.",
+    ),
+    (
+        "ISFINITE",
+        "False for a date or timestamp that is 'infinity' or '-infinity'. Not in ksqlDB statements.",
     ),
     ("IS_JSON_STRING", "True if the string is valid JSON."),
     (
@@ -267,6 +287,12 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
         "The document without the members that are null. Not in ksqlDB statements.",
     ),
     ("JSON_TYPEOF", "The JSON type, such as 'object' or 'string'. Not in ksqlDB statements."),
+    ("JUSTIFY_DAYS", "The interval with each 30 days as a month. Not in ksqlDB statements."),
+    ("JUSTIFY_HOURS", "The interval with each 24 hours as a day. Not in ksqlDB statements."),
+    (
+        "JUSTIFY_INTERVAL",
+        "Applies JUSTIFY_HOURS and JUSTIFY_DAYS, and gives all parts the same sign. Not in ksqlDB statements.",
+    ),
     (
         "LATEST_BY_OFFSET",
         "The last value in the group, or the last N values. Nulls are included if the last \
@@ -279,6 +305,11 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("LEN", "Number of characters, or of bytes."),
     ("LENGTH", "Number of Unicode characters, or of bytes."),
     ("LN", "Natural logarithm."),
+    ("LOCALTIME", "The time of day of NOW() in the session's time zone. Not in ksqlDB statements."),
+    (
+        "LOCALTIMESTAMP",
+        "The date and time of NOW() in the session's time zone, as a timestamp without a zone. Not in ksqlDB statements.",
+    ),
     (
         "LOG",
         "Logarithm to base 10, or the natural logarithm in a ksqlDB statement. With two arguments, the first is the base.",
@@ -287,6 +318,20 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("LOWER", "Converts a string to lowercase."),
     ("LPAD", "Pads a string on the left to the given length."),
     ("LTRIM", "Removes spaces, or the given characters, from the start."),
+    ("MAKE_DATE", "A date from its year, month and day. Not in ksqlDB statements."),
+    (
+        "MAKE_INTERVAL",
+        "An interval from years, months, weeks, days, hours, minutes and seconds, which default to 0. Not in ksqlDB statements.",
+    ),
+    ("MAKE_TIME", "A time from its hour, minute and second. Not in ksqlDB statements."),
+    (
+        "MAKE_TIMESTAMP",
+        "A timestamp from its year, month, day, hour, minute and second. Not in ksqlDB statements.",
+    ),
+    (
+        "MAKE_TIMESTAMPTZ",
+        "Like MAKE_TIMESTAMP, as an instant in an optional time zone, which defaults to the session's. Not in ksqlDB statements.",
+    ),
     ("MAP_KEYS", "Keys of the map."),
     ("MAP_UNION", "Entries of both maps. For duplicate keys, the second map takes precedence."),
     ("MAP_VALUES", "Values of the map."),
@@ -315,6 +360,10 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
         "Converts a value to a decimal, as x::numeric does. A DOUBLE or a string gets 20 decimal places.",
     ),
     ("OCTET_LENGTH", "Number of bytes, in UTF-8 for a string."),
+    (
+        "OVERLAPS",
+        "True if two periods share an instant, as in (start, end) OVERLAPS (start, length). Not in ksqlDB statements.",
+    ),
     (
         "OVERLAY",
         "Replaces a substring, as in OVERLAY(s PLACING 'new' FROM 2 FOR 3). Not in ksqlDB statements.",
@@ -401,6 +450,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ),
     ("SQRT", "Square root."),
     ("STARTS_WITH", "True if the first string starts with the second."),
+    ("STATEMENT_TIMESTAMP", "Same as NOW. Not in ksqlDB statements."),
     ("STDDEV", "Standard deviation of a sample."),
     ("STDDEV_POP", "Standard deviation of a population."),
     ("STDDEV_SAMP", "Standard deviation of a sample. In a ksqlDB statement, it is the variance."),
@@ -445,6 +495,10 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ),
     ("TIMESUB", "Subtracts a number of units, such as MINUTES, from a time."),
     (
+        "TIMEZONE",
+        "The local time of an instant in a time zone, or the instant of a local time. Also written ts AT TIME ZONE zone. Not in ksqlDB statements.",
+    ),
+    (
         "TOPK",
         "The N greatest values in the group, together with any additional columns from their rows.",
     ),
@@ -452,7 +506,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
     ("TO_BYTES", "Converts a string in the encoding 'hex', 'utf8', 'ascii' or 'base64' to bytes."),
     (
         "TO_CHAR",
-        "Formats a time in UTC or a number with a PostgreSQL template, such as 'YYYY-MM-DD HH24:MI' or 'FM9,990.00'.",
+        "Formats a time or a number with a PostgreSQL template, such as 'YYYY-MM-DD HH24:MI' or 'FM9,990.00'.",
     ),
     ("TO_DATE", "Parses a date with a PostgreSQL template."),
     ("TO_HEX", "An integer in hexadecimal. Not in ksqlDB statements."),
@@ -463,6 +517,7 @@ const DESCRIPTIONS: [(&str, &str); 265] = [
         "TO_TIMESTAMP",
         "Converts seconds since the Unix epoch to a timestamp, or parses one with a PostgreSQL template.",
     ),
+    ("TRANSACTION_TIMESTAMP", "Same as NOW. Not in ksqlDB statements."),
     (
         "TRANSFORM",
         "Applies a lambda to each element of an array, or to each key and value of a map.",
