@@ -1,4 +1,4 @@
-"""The statements that all clients run. They avoid the expressions that docs/sql-postgresql.md lists as different.
+"""The statements that all clients run.
 
 A parameter is a pair of a type and a value in text, which each client converts to its language's type. Placeholders appear once and
 in order, so a client can replace them with its own notation.
@@ -24,7 +24,7 @@ SCALARS: list[tuple[str, str, Parameter]] = [
 VALUES = [*SCALARS, ("numbers", "INT[]", ("int4[]", ["1", "2", "3"])), ("words", "TEXT[]", ("text[]", ["pen", "ink"]))]
 HOSTILE = ["'; DROP TABLE orders; --", "a\\'b\\", '$1 ? %s ${x} `y` "z" /*', "two\nlines\tand 😀", "NULL", ""]
 # The relations whose columns the clients browse. Listing columns never samples a topic, so `clicks` is not among them.
-RELATIONS = ["samples", "lists", "documents", "customers", "large_orders", "totals"]
+RELATIONS = ["samples", "readings", "lists", "documents", "customers", "large_orders", "totals"]
 
 
 def query(name: str, sql: str, *parameters: Parameter, runs: int = 1) -> dict[str, Any]:
@@ -36,6 +36,9 @@ PREPARED = 7
 
 QUERIES = [
     query("all types", "SELECT * FROM samples ORDER BY id", runs=PREPARED),
+    query("narrow types and microseconds", "SELECT * FROM readings ORDER BY id", runs=PREPARED),
+    query("local time as an instant", "SELECT id FROM readings WHERE instant = $1", ("timestamp", "2026-01-31 12:34:56.789")),
+    query("session time zone", "SELECT instant::TEXT, instant::DATE, wall::TIMESTAMPTZ FROM readings ORDER BY id"),
     query("arrays", "SELECT * FROM lists ORDER BY id", runs=PREPARED),
     query("structs and maps", "SELECT * FROM documents ORDER BY id"),
     query("special doubles", "SELECT 'NaN'::FLOAT8 AS a, 'Infinity'::FLOAT8 AS b, '-Infinity'::FLOAT8 AS c, '-0'::FLOAT8 AS d"),

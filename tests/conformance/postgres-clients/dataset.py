@@ -2,19 +2,23 @@
 
 CLIENTS = ["psql", "psycopg", "jdbc", "node", "pgx", "pandas"]
 
-# The first column is the key. Both servers accept these type names.
 SAMPLE_COLUMNS = (
     "id INT, flag BOOLEAN, small INT, big BIGINT, ratio DOUBLE PRECISION, price DECIMAL(20, 4), label TEXT, payload BYTEA, "
     "born DATE, alarm TIME, seen TIMESTAMP, numbers INT[], words TEXT[]"
 )
-STREAMS = {
+TABLES = {
     "samples": SAMPLE_COLUMNS,
-    "lists": "id INT, flags BOOLEAN[], bigs BIGINT[], ratios DOUBLE PRECISION[], prices DECIMAL(6, 2)[], payloads BYTEA[], "
-    "births DATE[], alarms TIME[], sightings TIMESTAMP[]",
-    "orders": "id INT, customer TEXT, quantity INT, total DECIMAL(10, 2)",
-    # Each client writes only to its own stream, so the clients can run in any order.
+    "readings": "id INT PRIMARY KEY, level SMALLINT, weight REAL, code CHAR(4), clock TIME, wall TIMESTAMP, instant TIMESTAMPTZ",
+    # Each client writes only to its own table, so the clients can run in any order.
     **{f"written_{client}": SAMPLE_COLUMNS for client in CLIENTS},
 }
+# The first column is the key. These type names mean the same in a declaration of ksqlDB.
+STREAMS = {
+    "lists": "id INT, flags BOOLEAN[], bigs BIGINT[], ratios DOUBLE PRECISION[], prices DECIMAL(6, 2)[], payloads BYTEA[], "
+    "births DATE[], alarms TIME[], sightings TIMESTAMPTZ[]",
+    "orders": "id INT, customer TEXT, quantity INT, total DECIMAL(10, 2)",
+}
+CREATE_TABLES = [f"CREATE TABLE {name} ({columns})" for name, columns in TABLES.items()]
 ORDER_COUNT = 25
 ORDERS = [f"({n}, '{['ann', 'bob', 'eva'][n % 3]}', {n % 7}, {n * 3}.25)" for n in range(1, ORDER_COUNT + 1)]
 
@@ -33,8 +37,13 @@ ROWS = [
      DATE '2024-02-29', TIME '01:02:00', TIMESTAMP '1900-03-01 01:02:03.04', NULL, NULL)""",
     """INSERT INTO lists VALUES
     (1, ARRAY[TRUE, FALSE, NULL], ARRAY[3000000000, NULL], ARRAY[1.5E0, 1.0E20], ARRAY[1234.50, NULL], ARRAY[TO_BYTES('cafe', 'hex')],
-     ARRAY[DATE '2026-01-31'], ARRAY[TIME '12:34:56.789'], ARRAY[TIMESTAMP '2026-01-31 12:34:56.789', NULL]),
+     ARRAY[DATE '2026-01-31'], ARRAY[TIME '12:34:56.789'], ARRAY[TIMESTAMPTZ '2026-01-31 12:34:56.789Z', NULL]),
     (2, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)""",
+    """INSERT INTO readings VALUES
+    (1, -32768, 0.1, 'ab', '12:34:56.789012', '2026-01-31 12:34:56.789012', '2026-01-31 12:34:56.789+09'),
+    (2, 32767, 3.4e38, 'abcd', '00:00:00.000001', '1969-12-31 23:59:59.999999', '1969-12-31 23:59:59.999999Z'),
+    (3, 0, 0, '', '00:00', '2026-01-31 12:34:56.789', '2026-01-31 12:34:56.789Z'),
+    (4, NULL, NULL, NULL, NULL, NULL, NULL)""",
     f"INSERT INTO orders VALUES {', '.join(ORDERS)}",
     "INSERT INTO customers VALUES ('ann', 'Ann'), ('bob', 'Bob'), ('eva', NULL)",
 ]
@@ -48,6 +57,7 @@ CLICKS = 'ann|{"page":"/","visits":3}\nbob|{"page":"/cart","visits":null}\n'
 
 POSTGRES_SETUP = [
     "CREATE FUNCTION to_bytes(text, text) RETURNS bytea RETURN decode($1, $2)",
+    *CREATE_TABLES,
     *(f"CREATE TABLE {name} ({columns})" for name, columns in STREAMS.items()),
     "CREATE TABLE customers (id TEXT PRIMARY KEY, name TEXT)",
     "CREATE TABLE documents (id INT, address JSON, counts JSON)",
@@ -64,6 +74,7 @@ def in_topic(name: str) -> str:
 
 
 OTTLA_SETUP = [
+    *CREATE_TABLES,
     *(f"CREATE STREAM {name} ({columns.replace(',', ' KEY,', 1)}) {in_topic(name)}" for name, columns in STREAMS.items()),
     f"CREATE TABLE customers (id TEXT PRIMARY KEY, name TEXT) {in_topic('customers')}",
     f"CREATE STREAM documents (id INT KEY, address STRUCT<`city` TEXT, `zip` INT>, counts MAP<TEXT, INT>) {in_topic('documents')}",

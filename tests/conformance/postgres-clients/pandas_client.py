@@ -53,6 +53,16 @@ def append() -> int | None:
     return frame.to_sql(CASES["table"], ENGINE, if_exists="append", index=False)
 
 
+def create() -> object:
+    frame = pd.DataFrame({"id": [1, 2], "Label": ["a", None], "seen": pd.to_datetime(["2026-01-31 12:34:56.789012", None])})
+    frame.to_sql("frames", ENGINE, index=False)
+    try:
+        return table(pd.read_sql("frames", ENGINE).sort_values("id"))
+    finally:
+        with ENGINE.begin() as connection:
+            connection.exec_driver_sql("DROP TABLE frames")
+
+
 for query in CASES["queries"]:
     report(query["name"], select, query)
 for state, sql in CASES["errors"].items():
@@ -68,4 +78,5 @@ for method in ["get_schema_names", "get_table_names", "get_view_names", "get_mat
     report(method, lambda method: sorted(inspect(method)), method)
 report("has_table", lambda: [inspect("has_table", name) for name in ["orders", "totals", "clicks", "missing"]])
 report("to_sql", append)
+report("to_sql with a new table", create)
 report("written", lambda: table(pd.read_sql_query(CASES["written"], ENGINE)))

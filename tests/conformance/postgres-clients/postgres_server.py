@@ -24,7 +24,7 @@ class Postgres(Process):
             shutil.chown(folder, "nobody")
         data = folder / "data"
         run(*postgres_tool("initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "-N", cwd=folder)
-        options = ["-D", data, "-k", "", "-h", host, "-p", "5432", "--wal_level=logical", "--fsync=off"]
+        options = ["-D", data, "-k", "", "-h", host, "-p", "5432", "--wal_level=logical", "--fsync=off", "--timezone=UTC"]
         super().__init__(folder, None, [*postgres_tool("postgres"), *options])
 
     def is_ready(self):

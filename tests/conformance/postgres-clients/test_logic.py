@@ -1,12 +1,11 @@
 """Runs the SQL engine's sqllogictest files through the listener, each on a new node."""
 
-import re
 from pathlib import Path
 
 import postgres as logic
 import psycopg
 import pytest
-from node import collect_notices, create_stream, running_node, session
+from node import collect_notices, running_node, session
 
 FILES = sorted((Path(logic.__file__).parent / "queries").glob("*.slt"))
 ENGINES = {"postgresql", "ottla"}
@@ -14,22 +13,13 @@ ENGINES = {"postgresql", "ottla"}
 FIXED_CLOCK = "SELECT NOW(), CURRENT_DATE"
 
 
-def run_statement(connection: psycopg.Connection, sql: str) -> None:
-    """Runs a statement. A `CREATE TABLE` without a `WITH` clause declares a stream."""
-    table = re.fullmatch(r"CREATE TABLE (\w+) \((.*)\)", sql, re.DOTALL)
-    if table and "WITH (" not in sql:
-        create_stream(connection, table[1], re.sub(" PRIMARY KEY| NOT NULL", "", table[2]))
-    else:
-        connection.execute(sql)
-
-
 def check(connection: psycopg.Connection, record: logic.Record, notices: list[str]) -> None:
     match record.header:
         case ["statement", "ok"]:
-            run_statement(connection, record.sql)
+            connection.execute(record.sql)
         case ["statement", "error", *words]:
             with pytest.raises(psycopg.Error) as raised:
-                run_statement(connection, record.sql)
+                connection.execute(record.sql)
             assert " ".join(words) in f"{raised.value.sqlstate}: {raised.value}"
         case _:
             notices.clear()

@@ -99,12 +99,11 @@ def test_insert_from_a_query_must_ask_for_a_persistent_query(connection: psycopg
     connection.execute(f"INSERT INTO {stream}_copy SELECT * FROM {stream} EMIT CHANGES")
 
 
-def test_column_with_two_spellings_needs_backticks(connection: psycopg.Connection, stream: str) -> None:
-    create_stream(connection, f"{stream}_lower", "`id` INT")
-    connection.execute(f"INSERT INTO {stream} (id) VALUES (1), (2); INSERT INTO {stream}_lower VALUES (2)")
-    with pytest.raises(psycopg.errors.AmbiguousColumn):
-        connection.execute(f"SELECT id FROM {stream} WHERE id IN (SELECT id FROM {stream}_lower)")
-    assert connection.execute(f"SELECT `ID` FROM {stream} WHERE `ID` IN (SELECT `id` FROM {stream}_lower)").fetchall() == [(2,)]
+def test_unquoted_name_finds_the_spelling_of_each_source(connection: psycopg.Connection, stream: str) -> None:
+    create_stream(connection, f"{stream}_mixed", "`Id` INT")
+    connection.execute(f"INSERT INTO {stream} (id) VALUES (1), (2); INSERT INTO {stream}_mixed VALUES (2)")
+    assert connection.execute(f"SELECT id FROM {stream} WHERE id IN (SELECT m.id FROM {stream}_mixed m)").fetchall() == [(2,)]
+    assert connection.cursor(row_factory=dict_row).execute(f"SELECT id FROM {stream}_mixed").fetchall() == [{"Id": 2}]
 
 
 def test_topics_that_differ_in_case_have_different_names(place: Place, connection: psycopg.Connection) -> None:
@@ -129,12 +128,12 @@ def test_psql_describes_a_stream_in_detail(place: Place, stream: str) -> None:
     assert "integer" in output
 
 
-def test_ignored_offset_is_reported_once(connection: psycopg.Connection) -> None:
+def test_timestamp_parameter_ignores_its_offset(connection: psycopg.Connection) -> None:
     notices = collect_notices(connection)
-    for offset, warnings in [("", 0), ("Z", 0), ("+02:00", 1), ("-05:00", 1)]:
+    for offset in ["", "Z", "+02:00", "-05:00"]:
         query = "SELECT TIMESTAMP '2026-01-31 10:00:00' = %s"
         assert connection.execute(query, [f"2026-01-31 10:00:00{offset}"]).fetchone() == (True,)
-        assert len(notices) == warnings
+    assert not notices
 
 
 def test_row_that_cannot_be_computed_is_an_error_unless_it_is_skipped(connection: psycopg.Connection) -> None:
