@@ -180,7 +180,7 @@ impl Engine {
         }
         let mut plan = self.plan_resolved(&resolved, &create.columns)?;
         if let Some(replaced) = self.catalog.sources.get(&create.name) {
-            self.keep_earlier_records(&mut plan, replaced);
+            self.keep_earlier_records(&mut plan, create, &resolved, replaced);
         }
         let sink = self.view_sink(create, &plan, &id, resolved.inferred.clone())?;
         if self.view_rules() == Rules::Postgresql {
@@ -213,7 +213,7 @@ impl Engine {
         self.remove_replaced_query(&sink.name);
         let resolved = self.resolve(&create.query, &view.inferred);
         let mut plan = self.plan_resolved(&resolved, &create.columns)?;
-        self.keep_earlier_records(&mut plan, sink);
+        self.restore_earlier_records(&mut plan, sink);
         let restored = self.restore_standard(&id, plan, layout)?;
         let query = self.build_standard(id, &resolved.query, restored, sink)?;
         self.register_view(&query.id, written, &resolved, sink);

@@ -89,11 +89,7 @@ impl Plan {
 
     /// Returns true if the result's rows are identified by an [`Operation::NumberCopies`].
     pub fn has_opaque_key(&self) -> bool {
-        self.nodes
-            .iter()
-            .rev()
-            .take(2)
-            .any(|node| matches!(node.operation, Operation::NumberCopies))
+        matches!(self.result().operation, Operation::NumberCopies)
     }
 
     /// Returns the source of each scan, in the order of the query's text.
