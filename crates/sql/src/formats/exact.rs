@@ -7,6 +7,7 @@ use ottla_java::decimal::Decimal;
 use crate::datetime::read_record_text;
 use crate::datum::{Datum, unpadded};
 use crate::expression::cast;
+use crate::interval::Interval;
 use crate::numeric;
 use crate::text_form::parse_real;
 use crate::time::DAY;
@@ -47,11 +48,21 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
         (SqlType::Double, Datum::String(text)) => parse_double(text),
         (SqlType::Double, _) => double(value),
         (SqlType::Boolean, Datum::String(text)) => parse_boolean(text),
+        (SqlType::Interval, Datum::String(text)) if let Some(length) = interval(text) => {
+            Some(Datum::Interval(length))
+        }
         (SqlType::Time, Datum::Time(millis)) => time(i64::from(*millis)),
         (SqlType::Time, Datum::Timestamp(millis)) => time(*millis),
         _ => return cast::convert(value, to),
     };
     converted.ok_or_else(|| format!("Cannot convert '{value}' to {to} without changing it"))
+}
+
+/// Parses an interval that ksqlDB's notation would round or reject.
+fn interval(text: &str) -> Option<Interval> {
+    let is_lost =
+        |length: &Interval| length.us % 1000 != 0 || Interval::parse_ksqldb(text).is_none();
+    Interval::parse(text).filter(is_lost)
 }
 
 /// Converts a value to one of PostgreSQL's times. It accepts what ksqlDB's time accepts, so a plain
@@ -72,7 +83,7 @@ pub(super) fn time_from_text(
     kind: &SqlType,
     in_ms: impl FnOnce(&SqlType) -> Option<Datum>,
 ) -> Option<Datum> {
-    let is_number = || text.parse::<f64>().is_ok();
+    let is_number = || text.parse().is_ok_and(f64::is_finite);
     match read_record_text(text, kind).filter(|_| !is_number()) {
         Some(time_us) => Some(Datum::from_microseconds(time_us, kind)),
         None => widen(&in_ms(&kind.for_ksqldb_clients())?, kind),

@@ -274,11 +274,10 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
     let int32 = |number: i64| i32::try_from(number).unwrap_or_default();
     match meaning(&descriptor) {
         Some(Meaning::Timestamp(_)) => {
-            let time_us = part("seconds")
-                .checked_mul(1_000_000)
-                .and_then(|us| us.checked_add(part("nanos") / 1000));
-            if let Some(time) =
-                time_us.and_then(|time_us| exact::record_time(time_us, &SqlType::Timestamptz))
+            let time_us =
+                i128::from(part("seconds")) * 1_000_000 + i128::from(part("nanos") / 1000);
+            if let Ok(time_us) = i64::try_from(time_us)
+                && let Some(time) = exact::record_time(time_us, &SqlType::Timestamptz)
             {
                 return time;
             }
