@@ -10,14 +10,22 @@ mod event_time;
 mod ksqldb;
 #[path = "queries/language.rs"]
 mod language;
+#[path = "queries/microseconds.rs"]
+mod microseconds;
 #[path = "queries/one_time.rs"]
 mod one_time;
 #[path = "queries/rejected.rs"]
 mod rejected;
+#[path = "queries/replaced_views.rs"]
+mod replaced_views;
 #[path = "queries/standard.rs"]
 mod standard;
 #[path = "queries/stored_views.rs"]
 mod stored_views;
+#[path = "queries/types.rs"]
+mod types;
+#[path = "queries/undeclared.rs"]
+mod undeclared;
 #[path = "queries/unused_columns.rs"]
 mod unused_columns;
 
@@ -27,8 +35,12 @@ use bytes::Bytes;
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::SchemaType;
 use ottla_registry::state::content::Content;
-use ottla_sql::engine::{PersistentQuery, SelectPlan, StandardClientQuery, TopicSize, ViewStores};
+use ottla_sql::engine::{
+    PersistentQuery, ResultRow, SelectPlan, StandardClientQuery, StatementPlan, TopicSize,
+    ViewStores,
+};
 use ottla_sql::functions::FunctionContext;
+use ottla_sql::json::Json;
 use ottla_sql::limits::TopicLimits;
 use ottla_sql::parser::syntax::{Parsed, Statement};
 use ottla_sql::processing_errors::ProcessingError;
@@ -36,7 +48,7 @@ use ottla_sql::rules::Language;
 use ottla_sql::schemas::{MemorySchemas, RegisteredSchema, SchemaRestrictions, Schemas};
 use ottla_sql::{Engine, Error, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
-use ottla_streams_core::task::ProducerRecord;
+use ottla_streams_core::task::{InputRecord, ProducerRecord};
 
 const SOURCES: &str = "
     CREATE STREAM clicks (page STRING KEY, user_id INT, visit STRUCT<os STRING, tags ARRAY<STRING>>)
@@ -151,6 +163,99 @@ fn output(
     }
     let written = driver.read_output(&query.sink_topic).into_iter();
     written.map(|record| (record.key, record.value, record.timestamp.unwrap_or(-1))).collect()
+}
+
+/// Returns the records of an `INSERT` in PostgreSQL's language.
+fn insert(engine: &Engine, statement: &str) -> Vec<(String, TestRecord)> {
+    let mut engine = engine.clone();
+    engine.settings.insert("ottla.sql.language".to_owned(), "postgresql".to_owned());
+    let parsed = engine.parse(statement).expect(statement).remove(0);
+    let StatementOutcome::Insert(records) = engine.execute(&parsed).expect(statement) else {
+        panic!("not an INSERT: {statement}")
+    };
+    records.into_iter().map(|record| (record.topic, (record.key, record.value, 0))).collect()
+}
+
+/// Returns the records that a view writes, when time passes after each input record.
+fn view_output(
+    view: &PersistentQuery,
+    inputs: &[(String, TestRecord)],
+) -> Vec<(String, TestRecord)> {
+    // A time after the wall clock would not advance the watermark.
+    let now = 86_400_000;
+    let mut driver = TopologyTestDriver::new(&view.topology, &view.config, now).expect("a driver");
+    for (topic, (key, value, timestamp)) in inputs.iter().cloned() {
+        driver.pipe_input(&topic, (key, value), timestamp, Vec::new()).expect("a record");
+        for _ in 0..4 {
+            driver.advance_wall_clock_time(1000_i64).expect("the watermark is sent");
+        }
+    }
+    let written = driver.read_output(&view.sink_topic).into_iter();
+    written.map(|record| (view.sink_topic.clone(), (record.key, record.value, 0))).collect()
+}
+
+/// Returns the key and the value of each record, as text.
+fn texts(records: &[(String, TestRecord)]) -> Vec<String> {
+    let text = |bytes: &Option<Bytes>| {
+        String::from_utf8_lossy(bytes.as_deref().unwrap_or(b"null")).into_owned()
+    };
+    records.iter().map(|(_, (key, value, _))| format!("{} {}", text(key), text(value))).collect()
+}
+
+fn input_records(records: &[(String, TestRecord)]) -> impl Iterator<Item = InputRecord> {
+    records.iter().cloned().zip(0..).map(|((topic, (key, value, timestamp)), offset)| InputRecord {
+        topic: topic.into(),
+        partition: 0,
+        offset,
+        timestamp,
+        key,
+        value,
+        headers: Vec::new(),
+    })
+}
+
+/// Runs a one-time query over records. Each row is its values, separated by `|`.
+fn select_rows(
+    engine: &Engine,
+    select: &str,
+    records: &[(String, TestRecord)],
+) -> Result<Vec<String>, String> {
+    let mut query = start(engine, select)?;
+    let mut rows = Vec::new();
+    let mut collect = |added: Vec<ResultRow>| {
+        for row in added {
+            rows.push(Vec::from_iter(row.columns.iter().map(ToString::to_string)).join("|"));
+        }
+        Ok(())
+    };
+    let read = || {
+        for topic in query.topics.clone() {
+            let records = input_records(records).filter(|record| *record.topic == topic.name);
+            query.set_partitions(&topic.name, 1);
+            query.process(&Vec::from_iter(records), None, 0, &mut collect)?;
+            query.end_topic(&topic.name, &mut collect)?;
+        }
+        query.finish(&mut collect)
+    };
+    read().map_err(|error| error.to_string())?;
+    Ok(rows)
+}
+
+/// Executes a statement according to a plan in its stored form.
+fn execute_json(engine: &mut Engine, statement: &str, plan: &str) -> Option<PersistentQuery> {
+    let parsed = engine.parse(statement).expect(statement).remove(0);
+    let plan = StatementPlan::from_json(&Json::parse_exact(plan).expect(plan)).expect(plan);
+    let executed = engine.execute_plan(&parsed, &plan).expect(statement);
+    assert_eq!(executed.error, None, "{statement}");
+    let StatementOutcome::Query(query) = executed.outcome else { return None };
+    Some(*query)
+}
+
+/// Plans a statement and executes its stored plan, as a server does at first and after a restart.
+fn run_planned(engine: &mut Engine, statement: &str) -> Option<PersistentQuery> {
+    let parsed = engine.parse(statement).expect(statement).remove(0);
+    let plan = engine.clone().plan(&parsed).expect(statement);
+    execute_json(engine, statement, &plan.to_json().to_string())
 }
 
 fn test_record((topic, key, value, timestamp): &(&str, &[u8], &str, i64)) -> (String, TestRecord) {

@@ -657,7 +657,12 @@ mod tests {
     use super::super::syntax::{SelectItem, Statement};
 
     fn printed(expression: &str) -> String {
-        let text = format!("SELECT {expression} FROM a;");
+        printed_with(expression, "EMIT CHANGES")
+    }
+
+    /// The clause selects the language.
+    fn printed_with(expression: &str, clause: &str) -> String {
+        let text = format!("SELECT {expression} FROM a {clause};");
         let parsed = parse(&text, &mut HashMap::new()).expect(&text);
         let Statement::Select(query) = &parsed[0].statement else { panic!("expected a query") };
         let SelectItem::Expression(expression, _) = &query.items[0] else {
@@ -673,7 +678,8 @@ mod tests {
             "(A OR (B AND (NOT (C = (1 + (2 * -3))))))"
         );
         assert_eq!(printed("a->b[1] not between 1 and 2"), "(NOT (A->B[1] BETWEEN 1 AND 2))");
-        assert_eq!(printed("(a + b) % 2 || 'x'"), "TEXTCAT(((A + B) % 2), 'x')");
+        assert_eq!(printed("(a + b) % 2 || 'x'"), "CONCAT(((A + B) % 2), 'x')");
+        assert_eq!(printed_with("(1 + 2) % 3 || 'x'", ""), "TEXTCAT(((1 + 2) % 3), 'x')");
     }
 
     #[test]

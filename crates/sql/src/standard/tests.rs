@@ -7,7 +7,6 @@ use std::sync::Arc;
 use super::*;
 use crate::Engine;
 use crate::functions::FunctionContext;
-use crate::parser::syntax::Statement;
 use crate::parser::{CustomTypes, parse};
 use crate::schemas::MemorySchemas;
 
@@ -34,11 +33,10 @@ type Mode = fn(&Query, &Planner<'_>) -> Result<Plan>;
 const ONE_TIME: Mode = plan_one_time;
 const STORED: Mode = |query, planner| plan_stored(query, planner, SourceKind::Stream);
 
+/// Parses a query with ksqlDB's grammar. It starts on line 2.
 fn query(text: &str) -> Result<Query> {
-    match parse(&format!("{text};"), &mut CustomTypes::new())?.remove(0).statement {
-        Statement::Select(query) => Ok(*query),
-        other => Ok(other.query().expect("a query").clone()),
-    }
+    let parsed = parse(&format!("CREATE STREAM r AS\n{text};"), &mut CustomTypes::new())?;
+    Ok(parsed[0].statement.query().expect("a query").clone())
 }
 
 fn with_planner<T>(run: impl FnOnce(&Planner<'_>) -> T) -> T {
@@ -180,19 +178,19 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
 #[test]
 fn errors_name_the_construct_and_its_location() {
     check(
-        "SELECT RANK() OVER (ORDER BY x) FROM s => 1:8: RANK(...) OVER
-         SELECT (SELECT 1) FROM s => 1:8: A scalar subquery
-         SELECT x FROM s UNION SELECT x FROM s => 1:17: UNION in a continuous query
-         SELECT x FROM s WHERE x > 1 EXCEPT SELECT 1 => 1:29: EXCEPT
-         SELECT * FROM a CROSS JOIN b => 1:28: CROSS JOIN
-         SELECT * FROM a t NATURAL JOIN b => 1:32: NATURAL JOIN
-         SELECT x FROM s LIMIT 1, 2 => 1:24: LIMIT offset, count
-         SELECT * FROM a, b => 1:18: A comma join
-         SELECT * FROM a JOIN b USING (id) => 1:22: JOIN ... USING
-         WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 1:16: WITH RECURSIVE
-         SELECT * FROM TABLE(TUMBLE(TABLE s)) => 1:15: TABLE(TUMBLE
-         SELECT * FROM s JOIN s t ON s.x = t.x => 1:22: A stream-stream JOIN
-         SELECT * FROM s ORDER BY x => 1:26: ORDER BY in a continuous query
+        "SELECT RANK() OVER (ORDER BY x) FROM s => 2:8: RANK(...) OVER
+         SELECT (SELECT 1) FROM s => 2:8: A scalar subquery
+         SELECT x FROM s UNION SELECT x FROM s => 2:17: UNION in a continuous query
+         SELECT x FROM s WHERE x > 1 EXCEPT SELECT 1 => 2:29: EXCEPT
+         SELECT * FROM a CROSS JOIN b => 2:28: CROSS JOIN
+         SELECT * FROM a t NATURAL JOIN b => 2:32: NATURAL JOIN
+         SELECT x FROM s LIMIT 1, 2 => 2:24: LIMIT offset, count
+         SELECT * FROM a, b => 2:18: A comma join
+         SELECT * FROM a JOIN b USING (id) => 2:22: JOIN ... USING
+         WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 2:16: WITH RECURSIVE
+         SELECT * FROM TABLE(TUMBLE(TABLE s)) => 2:15: TABLE(TUMBLE
+         SELECT * FROM s JOIN s t ON s.x = t.x => 2:22: A stream-stream JOIN
+         SELECT * FROM s ORDER BY x => 2:26: ORDER BY in a continuous query
          SELECT * FROM a JOIN b ON a.x < b.x => without an equality
          SELECT * FROM s JOIN c ON x = p => whole primary key: C.P, C.Q
          SELECT a.id FROM a JOIN b ON a.x = b.x => Add B.ID to
@@ -200,7 +198,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT MIN(v) m FROM a GROUP BY x => Add X to
          SELECT * FROM visits => Add WINDOWSTART, WINDOWEND to
          RANKED SELECT id, rn FROM r WHERE rn <= 2 => Add X to
-         RANKED SELECT * FROM r WHERE rn = 1 OR x = 1 => 1:22: ROW_NUMBER without a limit
+         RANKED SELECT * FROM r WHERE rn = 1 OR x = 1 => 2:22: ROW_NUMBER without a limit
          SELECT x FROM a UNION ALL SELECT x FROM s => without a key
          SELECT x FROM s UNION ALL SELECT k FROM s => INTEGER and STRING
          SELECT x, COUNT(*) FROM s GROUP BY 3 => position 3
@@ -210,7 +208,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT id FROM a WHERE RANDOM() < 0.5 => RANDOM()
          SELECT DISTINCT UUID() FROM a => UUID()",
         |text| plan(text, STORED).err().expect(text).message,
-        |message, expected| message.starts_with("line 1:") && message.contains(expected),
+        |message, expected| message.starts_with("line 2:") && message.contains(expected),
     );
 }
 
@@ -246,9 +244,7 @@ fn size_and_depth_are_bounded() {
 #[test]
 fn printed_queries_parse_to_the_same_tree() {
     for text in [
-        &format!(
-            "INSERT INTO t {RANKED}, u AS (SELECT 1) SELECT DISTINCT x FROM (SELECT * FROM r) q"
-        ),
+        &format!("{RANKED}, u AS (SELECT 1) SELECT DISTINCT x FROM (SELECT * FROM r) q"),
         "(SELECT 1 LIMIT 1) UNION ALL SELECT 2 UNION ALL (SELECT 3) ORDER BY 1 DESC LIMIT 2 OFFSET 1",
         "(SELECT x FROM s ORDER BY x LIMIT 5) ORDER BY x DESC",
         "SELECT x FROM s UNION ALL SELECT x FROM s PARTITION BY x EMIT CHANGES",

@@ -138,12 +138,12 @@ fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)
     let SelectPlan::Batch(plan) = plan else { return Err("the query reads no topics".into()) };
     let mut query = engine.batch_query(&plan)?;
     let mut positions = Positions::new();
-    // Each source has the name of its topic.
     for topic in query.topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>() {
-        let source = &engine.catalog.sources[&topic];
-        query.set_partitions(&source.name, source.partitions);
-        for partition in 0..source.partitions {
-            positions.insert((source.name.as_str().into(), partition), 0);
+        let source = engine.catalog.sources.values().find(|source| source.format.topic == topic);
+        let partitions = source.ok_or("no source has the topic")?.partitions;
+        query.set_partitions(&topic, partitions);
+        for partition in 0..partitions {
+            positions.insert((topic.as_str().into(), partition), 0);
         }
     }
     Ok((query, positions))

@@ -74,7 +74,7 @@ impl<'c> Deployment<'c> {
         if view.kind == SourceKind::Stream || self.has_opaque_key() {
             return None;
         }
-        view.key().filter(|key| key.name != "ROWKEY").map(|key| self.position(&key.name)).collect()
+        view.key().filter(|key| key.name != "rowkey").map(|key| self.position(&key.name)).collect()
     }
 
     pub fn has_opaque_key(&self) -> bool {
@@ -117,7 +117,8 @@ impl<'c> Deployment<'c> {
 
     fn check_columns(&self) -> Outcome<()> {
         let names: Vec<_> = self.view().value().map(|column| &column.name).collect();
-        if !self.case.query.columns.iter().map(|(name, _)| name).eq(names.iter().copied()) {
+        let expected = self.case.query.columns.iter().map(|(name, _)| name.to_lowercase());
+        if !expected.eq(names.iter().map(|name| name.as_str())) {
             return Err(format!("the columns are {names:?}").into());
         }
         Ok(())
@@ -287,6 +288,9 @@ pub fn to_row(data: &[Datum]) -> Row {
         Datum::String(text) => Value::Text(text.to_string()),
         Datum::Boolean(value) => i64::from(*value).into(),
         Datum::Timestamp(time) => (*time).into(),
+        Datum::LocalTimestamp(time_us) | Datum::Timestamptz(time_us) => {
+            Value::Number(i128::from(*time_us) * 1000)
+        }
         number => number.as_f64().expect("all other generated types are numeric").into(),
     };
     data.iter().map(value).collect()

@@ -23,7 +23,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
     let mut simulation = Simulation::new(case.seed, crashes);
     simulation.start(&deployment.engine, &deployment.query)?;
     let result = |simulation: &Simulation| {
-        deployment.read_result(simulation.cluster.topics.records(&case.view))
+        deployment.read_result(simulation.cluster.topics.records(&deployment.query.sink_topic))
     };
     // The cost of one run for each boundary grows with the square of a run's length.
     let is_long = case.query.is_final() && !matches!(crashes, Crashes::At(_));

@@ -1,8 +1,5 @@
 //! The row order and the limits of one-time queries.
 
-use ottla_sql::engine::ResultRow;
-use ottla_streams_core::task::InputRecord;
-
 use super::*;
 
 /// Returns the first column of a query that has no sources.
@@ -129,13 +126,13 @@ fn expression_that_exceeds_the_memory_limit_fails_its_row() {
         "LPAD('', 100000000, 'x')",
         "REPLACE(LARGE, 'x', LARGE)",
         "REGEXP_REPLACE(LPAD('', 10000, 'x'), 'x', LARGE)",
-        "ARRAY_JOIN(GENERATE_SERIES(1, 10000), LARGE)",
-        "GENERATE_SERIES(1, 9000000)",
+        "ARRAY_JOIN(ARRAY_SERIES(1, 10000), LARGE)",
+        "ARRAY_SERIES(1, 9000000)",
         "SPLIT(LARGE + LARGE, '')",
-        "TRANSFORM(GENERATE_SERIES(1, 10000), n => LARGE)",
-        "REDUCE(GENERATE_SERIES(1, 40), 'x', (s, n) => s + s)",
-        "REDUCE(GENERATE_SERIES(1, 40), ARRAY[LARGE], (s, n) => ARRAY_CONCAT(s, s))",
-        "REDUCE(GENERATE_SERIES(1, 100000), ARRAY[1], (s, n) => ARRAY[s])",
+        "TRANSFORM(ARRAY_SERIES(1, 10000), n => LARGE)",
+        "REDUCE(ARRAY_SERIES(1, 40), 'x', (s, n) => s + s)",
+        "REDUCE(ARRAY_SERIES(1, 40), ARRAY[LARGE], (s, n) => ARRAY_CONCAT(s, s))",
+        "REDUCE(ARRAY_SERIES(1, 100000), ARRAY[1], (s, n) => ARRAY[s])",
         &format!("ELT(1{})", ", LARGE".repeat(70)),
     ] {
         let select = format!("SELECT {};", expression.replace("LARGE", LARGE));
@@ -150,9 +147,9 @@ fn expression_that_exceeds_the_memory_limit_fails_its_row() {
 #[test]
 fn values_of_other_rows_and_earlier_lambda_calls_do_not_count_toward_the_memory_limit() {
     for select in [
-        "SELECT SUM(LEN(LARGE)) FROM (SELECT EXPLODE(GENERATE_SERIES(1, 70)) n);",
-        "SELECT LEN(MAX(LARGE)) * COUNT(*) FROM (SELECT EXPLODE(GENERATE_SERIES(1, 70)) n);",
-        "SELECT REDUCE(GENERATE_SERIES(1, 70), 0, (s, n) => s + LEN(LARGE));",
+        "SELECT SUM(LEN(LARGE)) FROM (SELECT GENERATE_SERIES(1, 70) n);",
+        "SELECT LEN(MAX(LARGE)) * COUNT(*) FROM (SELECT GENERATE_SERIES(1, 70) n);",
+        "SELECT REDUCE(ARRAY_SERIES(1, 70), 0, (s, n) => s + LEN(LARGE));",
     ] {
         assert_eq!(first_column(&select.replace("LARGE", LARGE)), [70 << 20], "{select}");
     }
@@ -170,7 +167,7 @@ fn memory_limit_applies_to_the_columns_and_table_functions_of_one_row() {
     let mut engine = engine();
     engine.settings.insert(SETTING.to_owned(), "1000000".to_owned());
     let columns: Vec<_> = (0..40).map(|n| format!("{LARGE} + '{n}'")).collect();
-    for items in [&columns.join(", ")[..], "CUBE_EXPLODE(GENERATE_SERIES(1, 16))"] {
+    for items in [&columns.join(", ")[..], "CUBE_EXPLODE(ARRAY_SERIES(1, 16))"] {
         let query = start(&engine, &format!("SELECT {items};")).expect(items);
         let error = query.finish(&mut |_| Ok(())).expect_err(items);
         assert!(error.message().contains(SETTING), "{error}");

@@ -322,9 +322,9 @@ fn view_that_groups_by_a_primary_key_follows_the_other_columns() {
     let query = run(&mut engine(), statement).expect("a query");
     let changes = [r#"{"name":"ann"}"#, r#"{"name":"bob"}"#, "{}", ""];
     let expected = [
-        Some(r#"{"NAME":"ann","N":1}"#),
-        Some(r#"{"NAME":"bob","N":1}"#),
-        Some(r#"{"NAME":null,"N":1}"#),
+        Some(r#"{"name":"ann","n":1}"#),
+        Some(r#"{"name":"bob","n":1}"#),
+        Some(r#"{"name":null,"n":1}"#),
         None,
     ];
     for (last, row) in expected.into_iter().enumerate() {

@@ -1,7 +1,5 @@
 //! A view keeps the rules with which it was stored.
 
-use ottla_sql::engine::StatementPlan;
-use ottla_sql::json::Json;
 use ottla_sql::rules::Rules;
 
 use super::*;
@@ -9,7 +7,7 @@ use super::*;
 const VIEW: &str = "CREATE MATERIALIZED VIEW r AS
     SELECT page || visit->os AS joined, CAST(user_id / 2.0 AS INT) AS half FROM clicks;";
 const EARLIER_ROW: &str = r#"{"JOINED":"/a","HALF":1}"#;
-const CURRENT_ROW: &str = r#"{"JOINED":null,"HALF":2}"#;
+const CURRENT_ROW: &str = r#"{"joined":null,"half":2}"#;
 
 /// Runs a plan, and returns the view's row for a click without an operating system.
 fn row(engine: &mut Engine, parsed: &Parsed, plan: &StatementPlan) -> String {
@@ -26,7 +24,10 @@ fn stored_plan_selects_the_rules() {
     let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
     let stored = engine().plan(&parsed).expect(VIEW).to_json().to_string();
     let with_version = |version: u32| {
-        let text = stored.replace(r#""expressions":2"#, &format!(r#""expressions":{version}"#));
+        let mut text = stored.replace(r#""expressions":2"#, &format!(r#""expressions":{version}"#));
+        if version == 1 {
+            text = text.replace("joined", "JOINED").replace("half", "HALF");
+        }
         StatementPlan::from_json(&Json::parse(text.as_bytes()).expect("JSON"))
     };
     for (version, expected) in [(1, EARLIER_ROW), (2, CURRENT_ROW)] {
@@ -39,7 +40,7 @@ fn stored_plan_selects_the_rules() {
 #[test]
 fn failed_operation_stays_null_in_a_stored_view() {
     const VIEW: &str =
-        "CREATE MATERIALIZED VIEW r AS SELECT COALESCE(1 / (user_id - 3), -1) AS q FROM clicks;";
+        "CREATE MATERIALIZED VIEW r AS SELECT COALESCE(1 / (user_id - 3), -1) AS `Q` FROM clicks;";
     let parsed = engine().parse(VIEW).expect(VIEW).remove(0);
     let plan = StatementPlan { rules: Rules::Standard, ..engine().plan(&parsed).expect(VIEW) };
     let mut engine = engine();

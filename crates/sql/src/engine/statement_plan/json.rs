@@ -263,6 +263,8 @@ mod tests {
         };
         let source = Source {
             view: None,
+            rules: None,
+            has_exact_names: false,
             watermark_delay_ms: Some(5),
             name: "Clicks \"ä\"".to_owned(),
             kind: SourceKind::Table,

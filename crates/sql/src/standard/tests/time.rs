@@ -160,8 +160,8 @@ fn invalid_arithmetic_with_an_interval_names_the_types() {
 #[test]
 fn errors_name_the_construct_and_its_location() {
     check(
-        "SELECT * FROM TABLE(CUMULATE(TABLE e)) => 1:15: TABLE(CUMULATE
-         SELECT * FROM $TUMBLE => 1:15: TUMBLE without GROUP BY
+        "SELECT * FROM TABLE(CUMULATE(TABLE e)) => 2:15: TABLE(CUMULATE
+         SELECT * FROM $TUMBLE => 2:15: TUMBLE without GROUP BY
          SELECT window_time FROM $TUMBLE $GROUP => Use window_end
          SELECT COUNT(*) FROM $SESSION WINDOW TUMBLING (SIZE 1 DAY) => on the rows of SESSION
          SELECT 1 FROM $SESSION GROUP BY window_end => SESSION without GROUP BY
@@ -175,24 +175,24 @@ fn errors_name_the_construct_and_its_location() {
          SELECT v FROM s LEFT JOIN e ON s.k = e.k WHERE $NEAR => JOIN without time bounds
          SELECT v FROM s JOIN (SELECT k, ROWTIME + 1 t FROM e) e ON $NEAR => JOIN without time bounds
          SELECT SUM(v) OVER (ORDER BY t) FROM s LEFT JOIN e ON $NEAR => can set to NULL
-         SELECT SUM(v) OVER (ORDER BY ROWTIME) FROM a => 1:8: OVER on a table
+         SELECT SUM(v) OVER (ORDER BY ROWTIME) FROM a => 2:8: OVER on a table
          SELECT SUM(x) OVER (ORDER BY t DESC) FROM e => DESC
-         SELECT SUM(x) OVER (ORDER BY t), LAG(x) OVER (PARTITION BY k ORDER BY t) FROM e => 1:34: OVER with a different
+         SELECT SUM(x) OVER (ORDER BY t), LAG(x) OVER (PARTITION BY k ORDER BY t) FROM e => 2:34: OVER with a different
          SELECT SUM(x) OVER (ORDER BY t ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM e => 1 FOLLOWING in a continuous query
-         SELECT LEAD(x) OVER (ORDER BY t) FROM e => 1:8: LEAD
-         SELECT LAG(x, x) OVER (ORDER BY t) FROM e => 1:8: This form of LAG
+         SELECT LEAD(x) OVER (ORDER BY t) FROM e => 2:8: LEAD
+         SELECT LAG(x, x) OVER (ORDER BY t) FROM e => 2:8: This form of LAG
          SELECT LAG(x, 1, 'a') OVER (ORDER BY t) FROM e => default of type INTEGER
-         SELECT x IN (SELECT id FROM a) FROM s => 1:10: IN with a subquery outside WHERE
-         SELECT x FROM s WHERE x = 1 OR x IN (SELECT id FROM a) => 1:34: IN with a subquery inside OR
-         SELECT x FROM s WHERE (x, v) IN (SELECT x, v FROM a) => 1:23: IN with several columns
+         SELECT x IN (SELECT id FROM a) FROM s => 2:10: IN with a subquery outside WHERE
+         SELECT x FROM s WHERE x = 1 OR x IN (SELECT id FROM a) => 2:34: IN with a subquery inside OR
+         SELECT x FROM s WHERE (x, v) IN (SELECT x, v FROM a) => 2:23: IN with several columns
          SELECT x FROM s WHERE x IN (SELECT * FROM a) => of 3 columns
          SELECT x FROM s WHERE x IN (SELECT x FROM e) => IN with a subquery without time bounds
-         SELECT x FROM s WHERE x NOT IN (SELECT x FROM a) => 1:29: NOT IN
+         SELECT x FROM s WHERE x NOT IN (SELECT x FROM a) => 2:29: NOT IN
          SELECT x FROM s WHERE x NOT IN (SELECT b.id FROM a LEFT JOIN b ON a.x = b.id) => NOT IN
-         SELECT x FROM s WHERE EXISTS (SELECT 1 FROM a WHERE x = v) => 1:23: EXISTS without an equality
+         SELECT x FROM s WHERE EXISTS (SELECT 1 FROM a WHERE x = v) => 2:23: EXISTS without an equality
          SELECT x FROM s WHERE EXISTS (SELECT MAX(v) FROM a WHERE x = s.x) => MAX in a correlated",
         |text| plan(&expand(text), STORED).err().expect(text).to_string(),
-        |message, expected| message.starts_with("line 1:") && message.contains(expected),
+        |message, expected| message.starts_with("line 2:") && message.contains(expected),
     );
 }
 

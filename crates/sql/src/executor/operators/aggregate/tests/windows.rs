@@ -6,7 +6,7 @@ use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::harness::{Harness, NUMBER, Query, TIME, batch};
 use super::model::{expected_row, random_query, random_row, select};
-use crate::batch::Batch;
+use crate::batch::{Batch, IntegerKind};
 use crate::datum::{Datum, Row};
 use crate::executor::operators::aggregate::{prefix, two_phase};
 use crate::executor::operators::table_testing::MeteredContext;
@@ -235,7 +235,8 @@ impl<'a> Model<'a> {
 
 fn random_windows(rng: &SimRng) -> Windows {
     let kind = rng.pick(&[rng.pick(&FIXED), Session(rng.below(8) as i64)]);
-    Windows { kind, time: TimeColumn { column: TIME, lag_ms: rng.pick(&[-1, 0, 15]) } }
+    let time = TimeColumn { column: TIME, lag_ms: rng.pick(&[-1, 0, 15]) };
+    Windows { kind, time, bounds: IntegerKind::Timestamp }
 }
 
 fn windowed_query(rng: &SimRng, windowing: Windowing) -> Query {
@@ -303,7 +304,8 @@ fn count_query(kind: WindowKind) -> Query {
     let mut query = Query::new(SourceKind::Stream, &[]);
     query.call("COUNT", &[]);
     let time = TimeColumn { column: TIME, lag_ms: 0 };
-    query.aggregate.window = Some(Windowing::Function(Windows { kind, time }));
+    let windows = Windows { kind, time, bounds: IntegerKind::Timestamp };
+    query.aggregate.window = Some(Windowing::Function(windows));
     query
 }
 
