@@ -8,11 +8,14 @@ use std::collections::{BTreeSet, HashMap};
 use ottla_cluster_view::records::Masks;
 use ottla_cluster_view::services::sql::Catalog;
 use ottla_sql_language::datum::Datum;
+use ottla_sql_language::names::are_similar;
 use ottla_sql_language::parser::request::{Command, Request};
 use ottla_sql_language::parser::syntax::{Properties, Query, Statement};
 use ottla_sql_language::parser::{
-    TokenKind, parse_script, property, statement_ranges, substitute, tokenize,
+    Context, Relations, TokenKind, parse_script_in, property, statement_ranges, substitute,
+    tokenize,
 };
+use ottla_sql_language::rules::Language;
 
 use crate::statements::{STATEMENTS_MAX, terminated};
 
@@ -28,16 +31,36 @@ enum Reference {
     Dropped(String),
 }
 
+/// The declared names, with which the parser finds the same spellings as the server.
+struct Names<'c>(&'c Catalog);
+
+impl Relations for Names<'_> {
+    fn similar(&self, name: &str) -> Vec<String> {
+        let sources = self.0.sources.iter().map(|source| &source.name);
+        let names = sources.chain(self.0.views.iter().map(|view| &view.name));
+        names.filter(|other| are_similar(name, other)).cloned().collect()
+    }
+
+    /// The kind of a table affects only the values of an `INSERT`.
+    fn is_postgresql_table(&self, _: &str) -> bool {
+        false
+    }
+}
+
 /// Returns the name through which a script reaches a masked topic, if it does.
 #[must_use]
 pub fn find(script: &str, masks: &Masks, catalog: &Catalog) -> Option<String> {
     let mut variables = Variables::new();
     let mut pending = Vec::new();
     for (start, end) in statement_ranges(script).into_iter().take(STATEMENTS_MAX) {
-        pending.extend(references(script[start..end].trim(), &mut variables));
+        pending.extend(references(script[start..end].trim(), catalog, &mut variables));
     }
     let script_references = pending.clone();
-    let is_dropped = |name: &str| script_references.contains(&Reference::Dropped(name.to_owned()));
+    let is_dropped = |name: &str| {
+        script_references
+            .iter()
+            .any(|it| matches!(it, Reference::Dropped(other) if are_similar(name, other)))
+    };
     let mut seen = BTreeSet::new();
     while let Some(reference) = pending.pop() {
         if !seen.insert(reference.clone()) {
@@ -52,14 +75,21 @@ pub fn find(script: &str, masks: &Masks, catalog: &Catalog) -> Option<String> {
             Reference::Source(name) => name,
             Reference::Dropped(_) => continue,
         };
-        if let Some(source) = catalog.sources.iter().find(|source| source.name == name) {
+        // The script can change which spelling a name finds, so follow all of them.
+        for source in catalog.sources.iter().filter(|source| are_similar(&source.name, &name)) {
             pending.push(Reference::Topic(source.topic.clone()));
-        } else if let Some(view) = catalog.views.iter().find(|view| view.name == name) {
+        }
+        for view in catalog.views.iter().filter(|view| are_similar(&view.name, &name)) {
             match &view.materialization {
                 Some(stored) => pending.push(Reference::Topic(stored.topic.clone())),
-                None => pending.extend(references(view.statement.trim(), &mut Variables::new())),
+                None => pending.extend(references(
+                    view.statement.trim(),
+                    catalog,
+                    &mut Variables::new(),
+                )),
             }
-        } else if masks.covers_any_case(&name) {
+        }
+        if !Names(catalog).similar(&name).contains(&name) && masks.covers_any_case(&name) {
             return Some(name);
         }
     }
@@ -67,10 +97,22 @@ pub fn find(script: &str, masks: &Masks, catalog: &Catalog) -> Option<String> {
 }
 
 /// Returns what a statement reads or declares, and applies it if it changes a variable.
-fn references(statement: &str, variables: &mut Variables) -> Vec<Reference> {
-    let Ok(commands) = parse_script(&terminated(statement), variables, &mut HashMap::new()) else {
-        return words(statement, variables);
-    };
+fn references(statement: &str, catalog: &Catalog, variables: &mut Variables) -> Vec<Reference> {
+    // A script can select either language, and a name can have another meaning in each.
+    let mut found = references_in(Language::Ksqldb, statement, catalog, &mut variables.clone());
+    found.extend(references_in(Language::Postgresql, statement, catalog, variables));
+    found
+}
+
+fn references_in(
+    language: Language,
+    statement: &str,
+    catalog: &Catalog,
+    variables: &mut Variables,
+) -> Vec<Reference> {
+    let context = Context { language, relations: Some(&Names(catalog)), parameters: &[] };
+    let parsed = parse_script_in(&terminated(statement), variables, &mut HashMap::new(), context);
+    let Ok(commands) = parsed else { return words(statement, variables) };
     let mut found = Vec::new();
     for command in commands {
         let statement = match command {
@@ -92,8 +134,9 @@ fn references(statement: &str, variables: &mut Variables) -> Vec<Reference> {
             }
             Statement::CreateView(create) => {
                 found.extend(sources(&create.query));
+                found.extend(create.earlier.iter().flat_map(|earlier| sources(&earlier.query)));
                 found.extend(
-                    create.is_materialized.then(|| topic(&create.name, &create.properties)),
+                    create.is_materialized.then(|| topic(&create.spelling, &create.properties)),
                 );
             }
             Statement::Drop { name, .. } | Statement::DropView { name, .. } => {
@@ -108,7 +151,8 @@ fn references(statement: &str, variables: &mut Variables) -> Vec<Reference> {
 }
 
 fn sources(query: &Query) -> Vec<Reference> {
-    query.sources().map(|name| Reference::Source(name.to_owned())).collect()
+    let names = query.sources().chain(query.pull.iter().flat_map(|pull| pull.sources()));
+    names.map(|name| Reference::Source(name.to_owned())).collect()
 }
 
 /// Returns the topic of a new stream, table or materialized view.
@@ -150,7 +194,11 @@ mod tests {
             materialization: None,
         };
         let catalog = Catalog {
-            sources: vec![source("S", "payments"), source("PAYROLL", "open")],
+            sources: vec![
+                source("S", "payments"),
+                source("PAYROLL", "open"),
+                source("Cards", "payments"),
+            ],
             views: vec![view],
             ..Catalog::default()
         };
@@ -170,6 +218,16 @@ mod tests {
             "INSERT INTO t SELECT * FROM s;",
             "DROP STREAM payroll; SELECT * FROM payroll;",
             "SELECT CAST(card AS custom) FROM s;",
+            r#"SELECT * FROM "s";"#,
+            r#"SELECT * FROM "v";"#,
+            "SELECT * FROM cards;",
+            "SELECT CAST(card AS custom) FROM cards;",
+            "SELECT * FROM public.s;",
+            "SELECT * FROM public.s EMIT CHANGES;",
+            "SELECT * FROM public.payments EMIT CHANGES;",
+            r#"DROP STREAM "payroll"; SELECT * FROM payroll;"#,
+            "CREATE TABLE payments (card TEXT);",
+            "CREATE MATERIALIZED VIEW payouts AS SELECT * FROM open;",
         ] {
             assert!(is_refused(script), "{script}");
         }
@@ -180,6 +238,8 @@ mod tests {
         for script in [
             "SELECT payment_id, s AS payments FROM open WHERE kind = 'payments';",
             "SELECT * FROM payroll;",
+            r#"SELECT * FROM public."payroll";"#,
+            "CREATE TABLE t (card TEXT); INSERT INTO t VALUES ('payments');",
             "DESCRIBE s; EXPLAIN SELECT * FROM s; INSERT INTO s VALUES (1); DROP STREAM s;",
         ] {
             assert!(!is_refused(script), "{script}");

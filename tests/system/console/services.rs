@@ -288,10 +288,10 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     assert_rejected(&run("SELEC 1 FROM <b>")).assert_contains("SELEC 1 FROM <b>");
     run("SELECT id FROM orders;").assert_contains("Cannot read the record in topic orders");
     run("SET ottla.on_error = 'skip'; SELECT id FROM orders;")
-        .assert_contains("ID 9007199254740993")
+        .assert_contains("id 9007199254740993")
         .assert_contains("is read as a stream with inferred columns")
         .assert_contains("1 record could not be read");
-    run("DESCRIBE orders;").assert_contains("CREATE STREAM ORDERS (ROWKEY STRING KEY, ID BIGINT,");
+    run("DESCRIBE orders;").assert_contains("CREATE STREAM ORDERS (rowkey STRING KEY, id BIGINT,");
     let script = "CREATE STREAM orders (id BIGINT, total DECIMAL(4, 2)) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');\r\n\
                   SET 'auto.offset.reset' = 'earliest';\r\n\
                   CREATE TABLE sums AS SELECT id, SUM(total) AS total FROM orders GROUP BY id; DESCRIBE nothing;";
@@ -307,7 +307,7 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
         run("SELECT id FROM orders EMIT CHANGES LIMIT 1;").text().contains("1 row")
     });
     run("SET ottla.on_error = 'skip'; SELECT COUNT(*) AS n, MAX(total) AS top FROM orders;")
-        .assert_contains("N TOP 1 1.10");
+        .assert_contains("n top 1 1.10");
     until_true("the table has its row", || {
         run("SELECT * FROM sums;").text().contains("9007199254740993 1.10")
     });
@@ -364,11 +364,11 @@ fn an_export_has_all_rows_of_a_result_and_runs_nothing_but_its_query() {
     let mut export = |statement: &str, format: &str| {
         browser.post("/queries", "export", &[("statement", statement), ("as", format)])
     };
-    let expected = "\u{feff}\"N\",\"S\"\r\n1,\"'=1+1\"\r\n2,\r\n".to_owned();
+    let expected = "\u{feff}\"n\",\"s\"\r\n1,\"'=1+1\"\r\n2,\r\n".to_owned();
     assert_eq!(export(exported, "csv").html, expected + &"3,\"null\"\r\n".repeat(598));
     let json = export("SELECT n, s FROM cells WHERE n < 3 ORDER BY n;", "json").html;
-    assert_eq!(json, "{\"N\":1,\"S\":\"=1+1\"}\n{\"N\":2,\"S\":null}\n");
-    assert_rejected(&export("SELECT missing FROM cells;", "csv")).assert_contains("MISSING");
+    assert_eq!(json, "{\"n\":1,\"s\":\"=1+1\"}\n{\"n\":2,\"s\":null}\n");
+    assert_rejected(&export("SELECT missing FROM cells;", "csv")).assert_contains("'missing'");
     for statement in [
         "DROP STREAM cells;",
         "DROP STREAM cells; SELECT n FROM cells;",
@@ -479,13 +479,17 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     let from_log = format!("SELECT * FROM {log};");
     browser.post("/queries", "run", &[("statement", &from_log)]).assert_contains(MASKED);
 
+    server.run("CREATE VIEW renamed AS SELECT * FROM orders;").expect("the view is created");
+    let quoted = [("statement", r#"SELECT * FROM "renamed";"#)];
+    browser.post("/queries", "run", &quoted).assert_contains(MASKED);
+
     // Reloading a result repeats a query, but not a change.
     let mut run =
         |statement| browser.post("/queries", "run", &[("statement", statement), ("instance", "1")]);
     let insert = "INSERT INTO large VALUES ('z', 7);";
     assert_eq!([run(insert).status, run(insert).status], [200, 409]);
     for _ in 0..2 {
-        run("SELECT SUM(total) AS n FROM large WHERE id = 'z';").assert_contains("N 7");
+        run("SELECT SUM(total) AS n FROM large WHERE id = 'z';").assert_contains("n 7");
     }
 }
 
