@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use ottla_settings::{check_not_removed, list_items};
+use ottla_sql::datetime::{ZONE_SETTING, Zone};
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::executor::MEMORY_LIMIT;
 use ottla_sql::expression::Settings;
@@ -14,7 +15,6 @@ use ottla_streams::KEY_PREFIXES;
 
 use crate::config::{EMIT_INTERVAL, STREAMS_PREFIX, is_recognized, strip_streams_prefix};
 use crate::keys::{self, SERVER_KEYS};
-use ottla_sql::datetime::{ZONE_SETTING, Zone};
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
 const DENIED: &str = "ksql.properties.overrides.denylist";

@@ -129,6 +129,8 @@ fn declarations() -> Vec<Case> {
         "CREATE STREAM s# (id INT) WITH (KAFKA_TOPIC='in_alpha', VALUE_FORMAT='JSON');";
     const ON_NEW: &str =
         "CREATE STREAM s# (id INT) WITH (KAFKA_TOPIC='new_#', PARTITIONS=1, VALUE_FORMAT='JSON');";
+    const TABLE: &str = "CREATE TABLE new_table_# (id INT PRIMARY KEY);";
+    const DROP_TABLE: &str = "DROP TABLE IF EXISTS new_table_#;";
     const VIEW: &str = "CREATE VIEW v# AS SELECT id FROM in_raw;";
     const DROP: &str = "DROP STREAM IF EXISTS s#;";
     const DROP_VIEW: &str = "DROP VIEW IF EXISTS v#;";
@@ -139,6 +141,9 @@ fn declarations() -> Vec<Case> {
             .between(ON_ALPHA, DROP),
         Case::new("DROP STREAM s#;", &[(Read, ALPHA), (Write, ALPHA)]).between(ON_ALPHA, DROP),
         Case::new("DROP STREAM s# DELETE TOPIC;", &[(Delete, NEW)]).between(ON_NEW, DROP),
+        Case::new(TABLE, &[(Write, NEW), (Create, NEW)]).between("", DROP_TABLE),
+        Case::new("DROP TABLE new_table_#;", &[(Write, NEW), (Delete, NEW)])
+            .between(TABLE, DROP_TABLE),
         Case::new(VIEW, &[(Read, RAW)]).between("", DROP_VIEW),
         Case::new(
             "CREATE OR REPLACE VIEW v# AS SELECT id FROM alpha;",

@@ -181,7 +181,7 @@ pub fn write_message(socket: &mut TcpStream, kind: &[u8], content: &[u8]) {
     socket.write_all(&[kind, &length, content].concat()).expect("the message is sent");
 }
 
-fn read_message(socket: &mut TcpStream) -> (u8, Vec<u8>) {
+pub fn read_message(socket: &mut TcpStream) -> (u8, Vec<u8>) {
     let mut head = [0; 5];
     socket.read_exact(&mut head).expect("a message");
     let [kind, length @ ..] = head;

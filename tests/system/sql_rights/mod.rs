@@ -91,7 +91,7 @@ fn denied_transactions_name_the_setting_that_avoids_them() {
     assert!(!server.run("SHOW TOPICS;").expect("the topics").contains("DENIED"));
     let setting = "SET 'processing.guarantee'='at_least_once';";
     server.run(&format!("{setting} {} INSERT INTO s VALUES (7);", copy("copied"))).expect("valid");
-    until_true("the row is copied", || server.run("SELECT v FROM copied;") == Ok("V\n7\n".into()));
+    until_true("the row is copied", || server.run("SELECT v FROM copied;") == Ok("v\n7\n".into()));
     server.process.stop();
 
     let server = start("ksql.access.validator.enable=off\n");
@@ -145,6 +145,8 @@ fn errors_and_the_processing_log_show_nothing_of_a_hidden_topic() {
     let hidden = error_of("SELECT * FROM salaries;").replace("alaries", "").replace("ALARIES", "");
     let missing = error_of("SELECT * FROM sxxxxxxx;").replace("xxxxxxx", "").replace("XXXXXXX", "");
     assert_eq!(hidden, missing);
+    let quoted = error_of(r#"SELECT * FROM "salaries";"#).replace("alaries", "");
+    assert_eq!(quoted, error_of(r#"SELECT * FROM "sxxxxxxx";"#).replace("xxxxxxx", ""));
     assert!(error_of("SELECT * FROM price;").contains("Did you mean PRICES?"));
 
     sql.as_admin("INSERT INTO salaries WITH (QUERY_ID='raise') SELECT amount FROM prices;");
@@ -203,6 +205,13 @@ fn reader_changes_only_its_own_definitions_and_hides_no_topic() {
     let on_prices = "(amount INT) WITH (KAFKA_TOPIC='prices', VALUE_FORMAT='JSON');";
     fails("alice", "CREATE VIEW salaries AS SELECT amount FROM prices;", "would hide");
     fails("alice", &format!("CREATE STREAM salaries {on_prices}"), "would hide");
+    sql.create_topic("Salaries", r#"{"amount":4711}"#);
+    fails("alice", "CREATE VIEW salaries AS SELECT amount FROM prices;", "would hide");
+    fails("alice", r#"CREATE VIEW "SaLaries" AS SELECT amount FROM prices;"#, "would hide");
+    succeeds("bob", r#"CREATE VIEW "Totals" AS SELECT amount FROM prices;"#);
+    fails("alice", "CREATE VIEW totals AS SELECT amount FROM prices;", "would hide");
+    succeeds("bob", "DROP VIEW totals;");
+    fails("alice", "CREATE TABLE prices (amount INT);", "denied to Write");
     fails("alice", "INSERT INTO prices (amount) VALUES (2);", "declare it with CREATE STREAM");
 
     succeeds("bob", &format!("CREATE STREAM prices {on_prices}"));

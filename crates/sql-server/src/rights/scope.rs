@@ -9,9 +9,9 @@ use std::sync::Arc;
 use ottla_security::acl::Operation;
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
-use ottla_sql::parser::parse_script_verbatim;
 use ottla_sql::parser::request::Command;
-use ottla_sql::undeclared::{InferredSource, find_topic};
+use ottla_sql::parser::{Relations, parse_script_verbatim};
+use ottla_sql::undeclared::{InferredSource, TopicName};
 
 use super::{Rights, Topics, existing_topics};
 use crate::server::{Metastore, Server};
@@ -69,8 +69,9 @@ impl<'a> Scope<'a> {
         let topics = match catalog.plain_views.get(name) {
             Some(view) => {
                 let query = catalog.expand_views(&view.definition.query);
+                let names = TopicName::all_in(&query, &Vec::from_iter(query.sources()));
                 let topics: Option<Vec<_>> =
-                    query.sources().map(|name| self.view_input(name)).collect();
+                    names.into_iter().map(|name| self.view_input(name)).collect();
                 topics?
             }
             None => vec![self.source(name)?.format.topic.clone()],
@@ -79,12 +80,12 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the topic that a name in a plain view refers to, even if it has been deleted.
-    fn view_input(&self, name: &str) -> Option<String> {
-        if let Some(source) = self.source(name) {
+    fn view_input(&self, input: TopicName<'_>) -> Option<String> {
+        if let Some(source) = self.source(input.name) {
             return Some(source.format.topic.clone());
         }
-        let found = find_topic(name, self.topics?.keys().map(String::as_str)).ok()?;
-        Some(found.map_or_else(|| name.to_lowercase(), str::to_owned))
+        let found = input.find(self.topics?.keys().map(String::as_str)).ok()?;
+        Some(found.map_or_else(|| input.name.to_lowercase(), str::to_owned))
     }
 
     /// Returns true if the caller may see the stream, table or view.
@@ -177,5 +178,24 @@ impl<'a> Scope<'a> {
                     || catalog.plain_views.contains_key(name)
                     || catalog.sources.get(name).is_some_and(|source| test(&source.format.topic))
             })
+    }
+}
+
+/// The parser must not reveal a hidden name by its spelling or by an ambiguity.
+impl Relations for Scope<'_> {
+    fn similar(&self, name: &str) -> Vec<String> {
+        let catalog = &self.engine.catalog;
+        let is_hidden = |name: &str| catalog.sources.contains_key(name) && !self.may_see(name);
+        let mut similar = catalog.similar(name);
+        similar.retain(|name| match catalog.plain_views.get(name) {
+            // The parser runs before the cluster's topics are listed.
+            Some(view) => !catalog.expand_views(&view.definition.query).sources().any(is_hidden),
+            None => !is_hidden(name),
+        });
+        similar
+    }
+
+    fn is_postgresql_table(&self, name: &str) -> bool {
+        self.engine.catalog.is_postgresql_table(name) && self.may_see(name)
     }
 }

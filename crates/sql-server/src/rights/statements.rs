@@ -10,10 +10,10 @@ use ottla_java::similar::nearest;
 use ottla_security::acl::Operation;
 use ottla_sql::SqlState;
 use ottla_sql::catalog::Source;
-use ottla_sql::parser::property;
 use ottla_sql::parser::request::{Command, Request};
 use ottla_sql::parser::syntax::{AssertionTarget, Query, Statement};
-use ottla_sql::undeclared::find_topic;
+use ottla_sql::parser::{Relations as _, property};
+use ottla_sql::undeclared::{TopicName, find_topic};
 
 use super::Scope;
 use crate::error::{ApiError, FORBIDDEN_TOPIC, SERVER_ERROR};
@@ -80,7 +80,9 @@ impl Scope<'_> {
             }
             Statement::Create(create) => {
                 self.define(statement, &create.name, create.or_replace)?;
-                self.create(statement, Operation::Read)
+                // A table without `WITH` owns its topic, as a view does.
+                let is_owner = create.rules.is_some();
+                self.create(statement, if is_owner { Operation::Write } else { Operation::Read })
             }
             Statement::CreateAs(create) => {
                 self.define(statement, &create.name, create.or_replace)?;
@@ -138,7 +140,7 @@ impl Scope<'_> {
             | Request::Types
             | Request::Variables => Ok(()),
             Request::Describe { name, .. } if self.may_see(name) => Ok(()),
-            Request::Describe { name, .. } => self.read_name(name),
+            Request::Describe { name, .. } => self.read_name(TopicName { name, is_folded: false }),
             Request::Print(print) => self.rights.require(Operation::Read, &print.topic),
             Request::Pause(id) | Request::Resume(id) => {
                 let name = id.as_deref().filter(|id| !self.engine.running.contains_key(*id));
@@ -172,18 +174,20 @@ impl Scope<'_> {
     }
 
     fn read(&self, query: &Query) -> Checked {
-        query.sources().try_for_each(|name| self.read_name(name))
+        let names = TopicName::all_in(query, &Vec::from_iter(query.sources()));
+        names.into_iter().try_for_each(|name| self.read_name(name))
     }
 
     /// Checks the right to read a name, which may be that of a topic that has not been sampled yet.
-    fn read_name(&self, name: &str) -> Checked {
+    fn read_name(&self, written: TopicName<'_>) -> Checked {
+        let name = written.name;
         if self.engine.catalog.type_name(name).is_some() || self.source(name).is_some() {
             return self.require(Operation::Read, name);
         }
         let topics = self.topics.into_iter().flat_map(|topics| topics.keys());
         let similar = topics.filter(|topic| topic.eq_ignore_ascii_case(name));
         let visible = similar.map(String::as_str).filter(|topic| self.rights.may_see(topic));
-        match find_topic(name, visible) {
+        match written.find(visible) {
             Ok(Some(topic)) => self.rights.require(Operation::Read, topic),
             Ok(None) => Err(self.unknown(name)),
             Err(error) => Err(error.into()),
@@ -221,18 +225,29 @@ impl Scope<'_> {
         let Some(topics) = self.topics else {
             return Err(ApiError::new(SERVER_ERROR, "Could not list the cluster's topics."));
         };
-        // No statement can use an ambiguous name.
-        let Ok(Some(topic)) = find_topic(name, topics.keys().map(String::as_str)) else {
-            return Ok(());
-        };
-        if self.created_topic(statement).as_deref() == Some(topic) {
-            return Ok(());
+        // Without quotes, a name in any case finds the only definition that resembles it.
+        if let [other] = &self.engine.catalog.similar(name)[..]
+            && *other != name.to_uppercase()
+            && self.change(other).is_err()
+        {
+            return Err(self.hiding_denied(name));
         }
-        self.rights.require(Operation::Write, topic).map_err(|_| {
-            let resource =
-                format!("the topic that the name {name} would hide. Choose another name");
-            self.rights.denial(Operation::Write, &resource)
-        })
+        let created = self.created_topic(statement);
+        for spelling in [name, &name.to_uppercase(), &name.to_lowercase()] {
+            // No statement can use an ambiguous name.
+            if let Ok(Some(topic)) = find_topic(spelling, topics.keys().map(String::as_str))
+                && created.as_deref() != Some(topic)
+                && self.rights.require(Operation::Write, topic).is_err()
+            {
+                return Err(self.hiding_denied(name));
+            }
+        }
+        Ok(())
+    }
+
+    fn hiding_denied(&self, name: &str) -> ApiError {
+        let resource = format!("the topic that the name {name} would hide. Choose another name");
+        self.rights.denial(Operation::Write, &resource)
     }
 
     fn change(&self, name: &str) -> Checked {
@@ -327,7 +342,7 @@ impl Scope<'_> {
     }
 }
 
-/// Returns true if a query writes the source's topic. A source table's query only reads it.
+/// Returns true if SQL writes the source's topic. A source table's query only reads it.
 fn is_output(source: &Source) -> bool {
-    source.view.is_some() || source.query.is_some() && !source.is_read_only
+    source.has_whole_values() || source.query.is_some() && !source.is_read_only
 }

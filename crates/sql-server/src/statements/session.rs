@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_audit::{Caller, Effects};
 use ottla_http_server::{Login, RequestInfo};
 use ottla_sql::Engine;
+use ottla_sql::datetime::ZONE_SETTING;
 use ottla_sql::engine::{columns_from_json, columns_to_json, requested_language};
 use ottla_sql::executor::on_error;
 use ottla_sql::expression::{Settings, is_enabled};
@@ -27,6 +28,7 @@ use ottla_sql::undeclared::InferredSource;
 use crate::config::{SqlConfig, strip_streams_prefix};
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT};
 use crate::overrides;
+use crate::rights::{Rights, Scope};
 use crate::server::Server;
 
 /// Fields of `requestProperties` in a forwarded pull query: a flag that prevents further
@@ -76,6 +78,10 @@ pub(crate) struct Session {
 /// Rejects a statement that overrides a setting, unless the server allows that.
 pub(crate) fn check_overrides(config: &SqlConfig, command: &Parsed) -> Result<(), ApiError> {
     match command {
+        // A session over PostgreSQL's protocol would still report UTC, and print its times in it.
+        Parsed::Request(Request::AlterSystem(key, _), _) if key == ZONE_SETTING => {
+            Err(ApiError::new(BAD_REQUEST, "Only a session has a time zone. Use SET TIME ZONE."))
+        }
         Parsed::Request(Request::AlterSystem(key, value), _) => check(config, key, value),
         Parsed::Statement(parsed) if let Statement::Set(key, value) = &parsed.statement => {
             check(config, key, value)
@@ -251,9 +257,14 @@ impl Session {
     pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, ApiError> {
         let metastore = server.metastore();
         let mut types = metastore.engine.catalog.types.clone();
+        let rights = Rights::of(server, self)?;
+        let scope = rights.as_ref().map(|rights| Scope::new(rights, &metastore.engine));
         let context = Context {
             language: self.requested_language(&metastore.engine),
-            relations: Some(&metastore.engine.catalog),
+            relations: Some(match &scope {
+                Some(visible) => visible,
+                None => &metastore.engine.catalog,
+            }),
             parameters: &self.parameters,
         };
         let parsed = if self.substitutes_variables(server) {

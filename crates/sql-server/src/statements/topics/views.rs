@@ -1,4 +1,4 @@
-//! Prepares the topic of a materialized view.
+//! Prepares the topic of a materialized view, or of a table that owns its topic.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ pub(super) async fn adopt(
         };
         let message = format!(
             "The topic {topic} already has records, which would become rows of the {kind}. Delete the \
-    topic, or {advice}."
+             topic, or {advice}."
         );
         return Err(ApiError::new(BAD_STATEMENT, message));
     }
@@ -96,7 +96,7 @@ pub(super) async fn adopt(
         admin.alter_configs(&[ConfigAlteration { resource, changes }], false).await?
     {
         outcome.map_err(|error| {
-            let message = format!("Could not configure the topic {topic} for the view: {error}");
+            let message = format!("Could not configure the topic {topic}: {error}");
             ApiError::new(BAD_STATEMENT, message)
         })?;
     }
