@@ -178,3 +178,21 @@ fn inserts_match_the_exact_spelling_of_a_column() {
     });
     assert_eq!(rows[1], json!([5, 6]));
 }
+
+#[test]
+fn inserts_into_a_table_without_a_with_clause_get_its_defaults() {
+    let (_cluster, address) = sql_server();
+    let create = "CREATE TABLE keyed (id INT PRIMARY KEY, n INT DEFAULT 5);
+                  CREATE TABLE unkeyed (id INT, n INT DEFAULT 5);";
+    assert_eq!(send(address, "POST /ksql", JSON, &json!({"ksql": create}).to_string()).status, 200);
+    for table in ["keyed", "unkeyed"] {
+        let lines = [json!({"target": table}), json!({"id": 1}), json!({"ID": 2, "n": null})];
+        let body = lines.map(|line| format!("{line}\n")).concat();
+        let acks = send(address, "POST /inserts-stream", JSON, &body).body;
+        assert!(!acks.contains("error"), "{acks}");
+        let query = json!({"sql": format!("SELECT * FROM {table} ORDER BY id;")}).to_string();
+        let rows = send(address, "POST /query-stream", JSON, &query).body;
+        let rows: Vec<Value> = serde_json::from_str(&rows).expect("a JSON array");
+        assert_eq!(rows[1..], [json!([1, 5]), json!([2, null])]);
+    }
+}

@@ -8,10 +8,10 @@ use harness::service::Service;
 use harness::wait::{WAIT_TIMEOUT, retry, until_true};
 use serde_json::{Value, json};
 
+use super::postgres::{POSTGRES_PORT, Session};
 use super::server::SQL_PORT;
 use crate::sql_rights::interfaces::{open, read_until_ready, write_message};
 
-const POSTGRES_PORT: u16 = 5439;
 const KSQLDB: &str = "is-ksqldb";
 const POSTGRESQL: &str = "is-postgresql";
 /// Names its language if `v` is NULL.
@@ -194,7 +194,7 @@ fn statement_that_a_refusal_suggests_runs() {
     };
     paste("CREATE TABLE groups AS SELECT v, COUNT(*) AS n FROM s GROUP BY 1;");
     wait_for(server, "SELECT n FROM groups WHERE v IS NULL;", "2\n");
-    assert_eq!(paste("SELECT n FROM groups EMIT CHANGES LIMIT 1;"), "N\n2\n");
+    assert_eq!(paste("SELECT n FROM groups EMIT CHANGES LIMIT 1;"), "n\n2\n");
 }
 
 /// Returns how many of the keys below `keys` a server finds in its own stores.
@@ -232,6 +232,13 @@ fn lookup_on_either_server_reads_the_store_and_equals_the_scan() {
             assert!(explained.contains("Key lookup in"), "{explained}");
             for (key, row) in expected.iter().enumerate() {
                 wait_for(server, &lookup(key), row);
+            }
+            let mut session = Session::connect(server);
+            session.rows("SET TIME ZONE 'Asia/Tokyo';");
+            for key in 0..KEYS {
+                let hour = "EXTRACT(HOUR FROM TO_TIMESTAMP(k))";
+                let lookup = format!("SELECT {hour}, k, k FROM {table} WHERE k = {key};");
+                assert_eq!(session.rows(&lookup), [format!("9|{key}|{key}")]);
             }
         }
     }

@@ -15,6 +15,7 @@ mod notices;
 mod one_time;
 mod output;
 mod partitioners;
+mod postgres;
 mod pull;
 mod push;
 mod restarts;

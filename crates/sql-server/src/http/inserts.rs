@@ -17,7 +17,8 @@ use ottla_sql::datum::Datum;
 use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
 use ottla_sql::json::Json;
-use ottla_sql::parser::syntax::Expr;
+use ottla_sql::names;
+use ottla_sql::parser::syntax::{DEFAULT, Expr};
 use ottla_sql::types::{ColumnRole, SqlType};
 use ottla_text_files::JsonPieces;
 use tokio::time::{Instant, timeout_at};
@@ -271,27 +272,34 @@ fn record(
         return Err(bad_request("Invalid JSON in inserts stream: expected an object".to_owned()));
     };
     let source = engine.catalog.sources.get(target);
-    let column_name = |name: &String| {
-        let is_exact =
-            source.is_some_and(|source| source.columns.iter().any(|column| column.name == *name));
-        if is_exact { name.clone() } else { normalize_identifier(name) }
+    let declared = source.into_iter().flat_map(|source| source.visible_columns());
+    let has_defaults = source.is_some_and(|source| source.rules.is_some());
+    let column_name = |written: &String| {
+        let names = declared.clone().map(|column| &column.name[..]);
+        if names.clone().any(|name| name == written) {
+            return written.clone();
+        }
+        let normalized = normalize_identifier(written);
+        // Such a table's columns are in lowercase.
+        let similar = names::find(&normalized, names.clone()).filter(|_| has_defaults);
+        similar.and_then(|index| names.clone().nth(index)).map_or(normalized, str::to_owned)
     };
     let members: Vec<_> = members.iter().map(|(name, value)| (column_name(name), value)).collect();
     let member = |column: &str| {
         members.iter().find(|(name, _)| name == column).map_or(&Json::Null, |(_, value)| *value)
     };
     let is_column = |name: &String| {
-        name == TIMESTAMP_COLUMN
-            || source.is_some_and(|source| source.columns.iter().any(|column| column.name == *name))
+        name == TIMESTAMP_COLUMN || declared.clone().any(|column| column.name == *name)
     };
+    let is_key = |name: &str| source.is_some_and(|source| source.key().any(|key| key.name == name));
     let mut columns = Vec::new();
     let mut values = Vec::new();
-    for column in source.iter().flat_map(|source| &source.columns) {
+    for column in declared.clone() {
         if !matches!(column.role, ColumnRole::Key | ColumnRole::Value) {
             continue;
         }
         let value = member(&column.name);
-        let lacks_key = column.role == ColumnRole::Key && matches!(value, Json::Null);
+        let lacks_key = is_key(&column.name) && matches!(value, Json::Null);
         if lacks_key && !members.iter().all(|(name, _)| is_column(name)) {
             return Err(bad_request(format!("Key field must be specified: {}", column.name)));
         }
@@ -302,7 +310,12 @@ fn record(
                 column.kind
             )));
         }
-        values.push(expression(value, Some(&column.kind)));
+        let is_absent = members.iter().all(|(name, _)| *name != column.name);
+        values.push(if has_defaults && is_absent {
+            Expr::call(DEFAULT, [])
+        } else {
+            expression(value, Some(&column.kind))
+        });
         columns.push(column.name.clone());
     }
     let timestamp = member(TIMESTAMP_COLUMN);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use ottla_java::regex::anchored_pattern;
 use ottla_sql::SqlState;
+use ottla_sql::datetime::ZONE_SETTING;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use regex::Regex;
@@ -106,8 +107,8 @@ fn scope(server: &Server) -> Json {
 pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, ApiError> {
     ottla_settings::check_not_removed(key)
         .map_err(|error| ApiError::new(BAD_REQUEST, error.to_string()))?;
-    if OverridePolicy::from_settings(&config.settings).is_ok_and(|overrides| overrides.allows(key))
-    {
+    let policy = OverridePolicy::from_settings(&config.settings);
+    if key == ZONE_SETTING || policy.is_ok_and(|policy| policy.allows(key)) {
         Ok(json_response(200, &Json::Boolean(true)))
     } else {
         Err(ApiError::new(
