@@ -335,7 +335,7 @@ fn add_result(results: &mut Results, output: Output, record: &ConsumerRecord) {
     let view_row =
         value.and_then(|value| serde_json::from_str::<BTreeMap<String, String>>(value).ok());
     let (key, value) = match &view_row {
-        Some(row) => (&row["K"], Some(&*row["V"])),
+        Some(row) => (&row["k"], Some(&*row["v"])),
         None => (&key, value),
     };
     if output.is_table() {

@@ -44,7 +44,7 @@ fn sql_answers_a_query_once_and_continuously() {
          INSERT INTO orders VALUES (2, 'CZ', 120);
          INSERT INTO orders VALUES (3, 'AT', 40);");
     let query = "SELECT country, SUM(total) AS total FROM orders GROUP BY country";
-    assert_eq!(sql(&format!("{query} ORDER BY 1;")), "COUNTRY,TOTAL\nAT,290\nCZ,120\n");
+    assert_eq!(sql(&format!("{query} ORDER BY 1;")), "country,total\nAT,290\nCZ,120\n");
 
     sql(&format!("SET 'auto.offset.reset' = 'earliest'; CREATE TABLE totals AS {query};"));
     let tools = Tools::new(cluster.bootstrap_servers());
@@ -52,7 +52,7 @@ fn sql_answers_a_query_once_and_continuously() {
         tools.run("get-offsets --topic TOTALS").lines().any(|line| !line.ends_with(":0"))
     });
     until_true("the table has caught up", || {
-        sql("SELECT total FROM totals WHERE country = 'AT';") == "TOTAL\n290\n"
+        sql("SELECT total FROM totals WHERE country = 'AT';") == "total\n290\n"
     });
 }
 

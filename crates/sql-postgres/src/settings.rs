@@ -262,19 +262,20 @@ mod tests {
     fn values_without_an_effect_are_not_accepted_silently() {
         let mut settings = Settings::default();
         let mut set = |name, value| settings.set(name, Some(value), Scope::Session);
-        assert_eq!(set("datestyle", "ISO, DMY"), Ok(None));
-        assert_eq!(set("search_path", "\"$user\", public"), Ok(None));
-        assert!(set("timezone", "Europe/Berlin").unwrap().is_some());
+        assert_eq!(set("datestyle", "ISO, DMY"), Ok(()));
+        assert_eq!(set("search_path", "\"$user\", public"), Ok(()));
+        assert_eq!(set("timezone", "europe/berlin"), Ok(()));
         for (name, value) in [
             ("datestyle", "German"),
             ("client_encoding", "LATIN1"),
             ("transaction_isolation", "serializable"),
             ("statement_timeout", "soon"),
+            ("timezone", "Europe/Atlantis"),
             ("work_mem", "1GB"),
         ] {
             assert!(set(name, value).is_err(), "{name}");
         }
-        assert_eq!(settings.get("TimeZone"), Some("UTC"));
+        assert_eq!(settings.get("TimeZone"), Some("Europe/Berlin"));
     }
 
     #[test]

@@ -39,7 +39,8 @@ fn rename(name: &mut String, item: &SelectItem) {
     if let SelectItem::Expression(expression, alias) = item
         && !matches!(expression, Expr::Column(..) | Expr::Field(..))
         && (name.starts_with(UNNAMED)
-            || name.starts_with(GENERATED_PREFIX) && alias.as_ref() != Some(name))
+            || name.starts_with(GENERATED_PREFIX)
+                && !alias.as_ref().is_some_and(|alias| alias.eq_ignore_ascii_case(name)))
     {
         *name = heading(expression);
     }
@@ -72,26 +73,44 @@ mod tests {
     #[test]
     fn generated_names_become_expressions() {
         assert_eq!(
-            headings_of("SELECT k, count(*), sum(a) + 1 FROM s;", "K KSQL_COL_0 KSQL_COL_1"),
+            headings_of(
+                "SELECT k, count(*), sum(a) + 1 FROM s EMIT CHANGES;",
+                "K KSQL_COL_0 KSQL_COL_1"
+            ),
             ["K", "COUNT(*)", "SUM(A) + 1"]
         );
         assert_eq!(
-            headings_of("SELECT MAX(a) FROM s UNION ALL SELECT MIN(a) FROM s;", "KSQL_COL_0"),
-            ["MAX(A)"]
+            headings_of("SELECT k, count(*), sum(a) + 1 FROM s;", "k count ?column?"),
+            ["k", "count", "SUM(a) + 1"]
         );
-        let long = headings_of(&format!("SELECT '{}';", "x".repeat(100)), "KSQL_COL_0");
+        assert_eq!(
+            headings_of("SELECT -MAX(a) FROM s UNION ALL SELECT MIN(a) FROM s;", "?column?"),
+            ["-MAX(a)"]
+        );
+        let long = headings_of(&format!("SELECT '{}';", "x".repeat(100)), "?column?");
         assert_eq!(long, [format!("'{}…", "x".repeat(38))]);
     }
 
     #[test]
     fn columns_of_a_source_and_aliases_keep_their_names() {
         assert_eq!(
-            headings_of("SELECT -a, *, a * 2 FROM s;", "KSQL_COL_1 A KSQL_COL_0 KSQL_COL_2"),
+            headings_of(
+                "SELECT -a, *, a * 2 FROM s EMIT CHANGES;",
+                "KSQL_COL_1 A KSQL_COL_0 KSQL_COL_2"
+            ),
             ["-A", "A", "KSQL_COL_0", "A * 2"]
         );
         assert_eq!(
-            headings_of("SELECT s.ksql_col_0, 1 AS ksql_col_1 FROM s;", "KSQL_COL_0 KSQL_COL_1"),
+            headings_of(
+                "SELECT s.ksql_col_0, 1 AS ksql_col_1 FROM s EMIT CHANGES;",
+                "KSQL_COL_0 KSQL_COL_1"
+            ),
             ["KSQL_COL_0", "KSQL_COL_1"]
         );
+    }
+
+    #[test]
+    fn alias_in_a_pull_query_keeps_its_name() {
+        assert_eq!(headings_of("SELECT 1 AS ksql_col_1 FROM s;", "KSQL_COL_1"), ["KSQL_COL_1"]);
     }
 }

@@ -119,7 +119,7 @@ fn view_statement(output: Output) -> String {
         _ => panic!("scenarios with views do not compute {output:?}"),
     };
     format!(
-        "CREATE MATERIALIZED VIEW {} WITH (PARTITIONS = 1, KEY_FORMAT = 'KAFKA') AS {query};",
+        "CREATE MATERIALIZED VIEW {0} WITH (KAFKA_TOPIC = '{0}', PARTITIONS = 1, KEY_FORMAT = 'KAFKA') AS {query};",
         output.name()
     )
 }

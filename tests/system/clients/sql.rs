@@ -184,7 +184,7 @@ async fn visits_are_counted_exactly_across_a_crash() {
     visit(&node, "Linux; Android 15", 5, 11_500).await;
     let server = Server::start(&node, &state, &address);
     let rows = server.run_until(&pull, |rows| rows.contains(",42"));
-    assert_eq!(rows, "OS,WINDOWSTART,WINDOWEND,VISITS\nlinux,10000,12000,42\n");
+    assert_eq!(rows, "os,windowstart,windowend,visits\nlinux,10000,12000,42\n");
     let push = push.replace("EMIT CHANGES", "EMIT CHANGES LIMIT 1");
     let rows = server.run(&push);
     assert!(
@@ -218,7 +218,7 @@ fn latest_value_is_the_last_one_written_to_any_partition() {
         });
     }
     let rows = server.run("SELECT first, last FROM ends WHERE name = 'x';");
-    assert_eq!(rows, "FIRST,LAST\n1,5\n");
+    assert_eq!(rows, "first,last\n1,5\n");
     let misspelt = server.try_run("SET 'auto.ofset.reset' = 'earliest'; SHOW STREAMS;");
     assert!(misspelt.expect_err("the property is unknown").contains("Not recognizable as ksql"));
 }
@@ -235,7 +235,7 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
     );
     let visit = "INSERT INTO visits VALUES ('/');";
     server.run(&visit.repeat(3));
-    server.run_until("SELECT n FROM paused;", |rows| rows == "N\n3\n");
+    server.run_until("SELECT n FROM paused;", |rows| rows == "n\n3\n");
     let queries = server.run("SHOW QUERIES;");
     let id = queries
         .split([',', '\n'])
@@ -245,10 +245,10 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
     assert!(server.run("SHOW QUERIES;").contains("PAUSED"));
     server.run(&visit.repeat(2));
     // The other query has read records that the paused one has not.
-    server.run_until("SELECT n FROM other;", |rows| rows == "N\n5\n");
-    assert_eq!(server.run("SELECT n FROM paused;"), "N\n3\n");
+    server.run_until("SELECT n FROM other;", |rows| rows == "n\n5\n");
+    assert_eq!(server.run("SELECT n FROM paused;"), "n\n3\n");
     server.run(&format!("RESUME {id};"));
-    server.run_until("SELECT n FROM paused;", |rows| rows == "N\n5\n");
+    server.run_until("SELECT n FROM paused;", |rows| rows == "n\n5\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,7 +262,7 @@ async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
          CREATE TABLE pages AS SELECT page, COUNT(*) AS n FROM visits GROUP BY page;\
          INSERT INTO visits VALUES ('/');",
     );
-    server.run_until("SELECT n FROM pages;", |rows| rows == "N\n1\n");
+    server.run_until("SELECT n FROM pages;", |rows| rows == "n\n1\n");
     drop(server);
     let deleted = node.admin().delete_topics(&[TopicRef::Name("visits".to_owned())]).await;
     assert!(deleted.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
@@ -290,7 +290,7 @@ fn times_without_a_zone_match_the_server() {
     let query = "SELECT ROWTIME AS t, STRINGTOTIMESTAMP(at, 'yyyy-MM-dd HH:mm') AS s FROM visits;";
     // Midnight in London.
     let midnight = 1_704_067_200_000_i64;
-    assert_eq!(server.run(query), format!("T,S\n{midnight},{midnight}\n"));
+    assert_eq!(server.run(query), format!("t,s\n{midnight},{midnight}\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -303,13 +303,13 @@ async fn tables_and_queries_are_visible_while_the_cluster_is_down() {
          CREATE TABLE pages AS SELECT page, COUNT(*) AS n FROM visits GROUP BY page;\
          INSERT INTO visits VALUES ('/');",
     );
-    server.run_until("SELECT n FROM pages;", |rows| rows == "N\n1\n");
+    server.run_until("SELECT n FROM pages;", |rows| rows == "n\n1\n");
     node.stop();
     assert!(server.run("SHOW QUERIES;").contains("CTAS_PAGES_"));
-    assert_eq!(server.run("SELECT n FROM pages;"), "N\n1\n");
+    assert_eq!(server.run("SELECT n FROM pages;"), "n\n1\n");
     node.restart();
     server.run("INSERT INTO visits VALUES ('/');");
-    server.run_until("SELECT n FROM pages;", |rows| rows == "N\n2\n");
+    server.run_until("SELECT n FROM pages;", |rows| rows == "n\n2\n");
 }
 
 /// Returns the number of topics and groups in the cluster.
@@ -419,7 +419,7 @@ fn records_that_topics_would_reject_are_skipped() {
          INSERT INTO orders VALUES ('{long}', {now});
          INSERT INTO orders VALUES ('a', {now});"
     ));
-    server.run_until("SELECT n FROM counts WHERE name = 'a';", |rows| rows == "N\n2\n");
+    server.run_until("SELECT n FROM counts WHERE name = 'a';", |rows| rows == "n\n2\n");
     let short = server.run_until("PRINT short FROM BEGINNING LIMIT 2;", |rows| {
         rows.matches("\"NAME\":\"a\"").count() == 2
     });

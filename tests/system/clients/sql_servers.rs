@@ -214,5 +214,5 @@ async fn inserted_rows_are_answered_in_their_order() {
     }
     let written = server.run("SELECT v FROM s;");
     let expected = (0..ROWS).filter(|row| row % 100 != 7).map(|row| format!("{row}\n"));
-    assert_eq!(written, format!("V\n{}", expected.collect::<String>()));
+    assert_eq!(written, format!("v\n{}", expected.collect::<String>()));
 }

@@ -40,7 +40,7 @@ pub fn check_resumes(mut shop: Shop, inventory: &str) {
     let _ = within(WAIT_TIMEOUT, || shop.differences().0.is_empty().then_some(()).ok_or(()));
     differences.compare("ids and names after more work", &inventory::collect(&shop), &expected);
     let rows = shop.sql.run_until_ok("SELECT total FROM sums WHERE customer = 'ann';");
-    differences.compare("a pull query", &[rows], &["TOTAL\n22\n"]);
+    differences.compare("a pull query", &[rows], &["total\n22\n"]);
     schemas::check_resumes(&shop.registry, &mut differences);
     // Any duplicate results have been written by the time processing stops.
     shop.stop_work();

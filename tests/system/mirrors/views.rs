@@ -27,7 +27,7 @@ fn start(mirror_settings: &str) -> (Pair, Service) {
     run(&server, &format!("CREATE {TOTALS} INSERT INTO orders VALUES ('a', 1);"));
     wait_for_totals(&server, &["a,1"]);
     pair.create(mirror_settings);
-    pair.wait_until_copied("TOTALS");
+    pair.wait_until_copied("totals");
     (pair, server)
 }
 
@@ -134,7 +134,7 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
 #[test]
 fn view_waits_for_an_input_that_is_stopped_after_its_state() {
     let pair = lose_source_with_uncopied_input();
-    pair.run("--stop --mirror m --topics _confluent.*,TOTALS").success();
+    pair.run("--stop --mirror m --topics _confluent.*,totals").success();
 
     let new = start_server(&pair.destination);
     wait_for_output(&new, "SHOW QUERIES;", "has not copied all the records of orders");

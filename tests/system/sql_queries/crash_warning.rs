@@ -21,7 +21,7 @@ fn warned_results(server: &Service, value: i32) -> Vec<&'static str> {
     server.run(&format!("INSERT INTO s VALUES ('a', {value});")).expect("the row is inserted");
     for name in RESULTS {
         let select = format!("SELECT MAX(v) AS v FROM {name};");
-        until_true(&select, || server.run(&select) == Ok(format!("V\n{value}\n")));
+        until_true(&select, || server.run(&select) == Ok(format!("v\n{value}\n")));
     }
     let output = server.process.output();
     let warnings: Vec<_> =

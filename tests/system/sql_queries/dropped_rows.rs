@@ -192,7 +192,7 @@ async fn view_counts_late_rows_and_rows_that_it_cannot_write() {
                  SELECT k, RPAD(g, 2000000, 'x') AS g FROM s WHERE g = 'large';";
     let texts = sql.start_query(texts).await.expect("the query starts");
     sql.produce(vec![row("s", Some("large"), 5), row("s", None, 95)]).await.expect("written");
-    let is_closed = || async { Ok(sql.consume("COUNTS").await?.pop()) };
+    let is_closed = || async { Ok(sql.consume("counts").await?.pop()) };
     until("the first window closes", is_closed).await.expect("a result");
     sql.produce(vec![row("s", None, 5), row("s", None, 6)]).await.expect("written");
     wait_for_samples(&sql, &id, "late=2");

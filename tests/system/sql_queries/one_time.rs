@@ -84,7 +84,7 @@ async fn answers_have_only_final_rows_and_leave_nothing_behind() {
         "{errors}"
     );
     let (rows, errors) = sql.prompt_skipping(query);
-    assert_eq!(rows, format!("N\n{RECORDS}\n"));
+    assert_eq!(rows, format!("n\n{RECORDS}\n"));
     assert!(errors.starts_with("warning: 1 record could not be read; first: s-3 "), "{errors}");
 }
 
@@ -171,7 +171,7 @@ async fn refusals_name_their_cause() {
     let top = format!("SET '{memory}' = '50000'; SELECT v FROM s ORDER BY v LIMIT 1;");
     assert_eq!(answer(&sql, &top).await, json!([[0]]));
     for (query, message) in [
-        ("SELECT k, SUM(typo) FROM s GROUP BY k;", "'TYPO' cannot be resolved"),
+        ("SELECT k, SUM(typo) FROM s GROUP BY k;", "'typo' cannot be resolved"),
         ("SELECT * FROM s LIMIT -1;", "negative integers in the LIMIT clause"),
     ] {
         let error = sql.rows(query).await.map(drop).expect_err(query);
@@ -213,7 +213,7 @@ async fn read_moving_row(rounds: i64, is_transactional: bool) -> Outcome<Option<
     write_round(&sql, producer.as_ref(), 1).await;
     let wide = "x".repeat(4000);
     let query = format!(
-        "SELECT v, '{wide}', EXPLODE(GENERATE_SERIES(1, {RECORDS})) FROM s WHERE v < 0
+        "SELECT v, '{wide}', GENERATE_SERIES(1, {RECORDS}) FROM s WHERE v < 0
          UNION ALL SELECT v, k, 0 FROM t WHERE k = 'moving';"
     );
     let mut result = sql.select(&query).await?;

@@ -51,7 +51,18 @@ async fn check(sql: &SqlNode, name: &str, columns: &str, rows: Value) {
     let statement = declaration(sql, name).await;
     assert!(statement.contains(&format!(" ({columns}) WITH ")), "{statement}");
     sql.execute(&statement).await.expect(&statement);
-    assert_eq!(answer(sql, &query).await, rows, "{statement}");
+    // The query is now a pull query, in which a struct has uppercase fields.
+    assert_eq!(with_lowercase_fields(answer(sql, &query).await), rows, "{statement}");
+}
+
+fn with_lowercase_fields(value: Value) -> Value {
+    match value {
+        Value::Array(elements) => elements.into_iter().map(with_lowercase_fields).collect(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, value)| (name.to_lowercase(), value)).collect()
+        }
+        other => other,
+    }
 }
 
 fn framed(id: u32, body: &[u8]) -> Vec<u8> {
@@ -67,9 +78,9 @@ async fn topic_is_read_described_and_explained_without_changing_the_catalog() {
     let streams = sql.execute("SHOW STREAMS;").await;
 
     let notice = "Topic 'greetings' is read as a stream with inferred columns (1 sampled record): \
-                  ROWKEY STRING, VALUE STRING.";
+                  rowkey STRING, value STRING.";
     let (rows, errors) = sql.prompt("SELECT value FROM greetings;");
-    assert_eq!(rows, "VALUE\nhello\n");
+    assert_eq!(rows, "value\nhello\n");
     assert_eq!(errors, format!("warning: {notice}\n"));
     // `rows` rejects any message that ksqlDB's clients do not know.
     assert_eq!(answer(&sql, "SELECT * FROM greetings;").await, json!([[null, "hello"]]));
@@ -80,9 +91,9 @@ async fn topic_is_read_described_and_explained_without_changing_the_catalog() {
     assert_eq!(answer(&sql, nested).await, json!([[1]]));
 
     let explained = sql.execute("EXPLAIN SELECT * FROM greetings;").await.expect("a plan");
-    assert_eq!(explained["queryDescription"]["fields"][1]["name"], "VALUE");
+    assert_eq!(explained["queryDescription"]["fields"][1]["name"], "value");
     assert_eq!(explained["warnings"], json!([{ "message": notice }]));
-    let statement = "CREATE STREAM GREETINGS (ROWKEY STRING KEY, VALUE STRING) \
+    let statement = "CREATE STREAM GREETINGS (rowkey STRING KEY, value STRING) \
                      WITH (KAFKA_TOPIC='greetings', KEY_FORMAT='KAFKA', VALUE_FORMAT='KAFKA');";
     assert_eq!(declaration(&sql, "greetings").await, statement);
 
@@ -104,7 +115,18 @@ async fn topic_is_read_described_and_explained_without_changing_the_catalog() {
 #[tokio::test]
 async fn names_match_exactly_and_then_ignoring_case_but_never_hidden_topics() {
     let sql = SqlNode::start_with("ksql.hidden.topics=secret.*").await;
-    for name in ["both", "BOTH", "Twin", "twin", "app.page-views", "secrets", "__own", "shadowed"] {
+    for name in [
+        "both",
+        "BOTH",
+        "Twin",
+        "twin",
+        "Pair",
+        "pAir",
+        "app.page-views",
+        "secrets",
+        "__own",
+        "shadowed",
+    ] {
         topic_with(&sql, name, [name]).await;
     }
     sql.execute(
@@ -113,18 +135,21 @@ async fn names_match_exactly_and_then_ignoring_case_but_never_hidden_topics() {
     .await
     .expect("creation succeeds");
     for (name, topic) in [
-        ("both", "BOTH"),
-        ("`both`", "both"),
+        ("both", "both"),
+        ("`BOTH`", "BOTH"),
+        ("twin", "twin"),
         ("`Twin`", "Twin"),
         ("`app.page-views`", "app.page-views"),
         ("shadowed", "twin"),
     ] {
         assert_eq!(answer(&sql, &format!("SELECT value FROM {name};")).await, json!([[topic]]));
     }
+    let push = "SET 'auto.offset.reset' = 'earliest'; SELECT value FROM both EMIT CHANGES LIMIT 1;";
+    assert_eq!(answer(&sql, push).await, json!([["BOTH"]]));
     topic_with(&sql, "app.clicks", ["1"]).await;
-    check(&sql, "app.clicks", "ROWKEY STRING KEY, VALUE STRING", json!([[null, "1"]])).await;
+    check(&sql, "app.clicks", "rowkey STRING KEY, value STRING", json!([[null, "1"]])).await;
     for (query, expected) in [
-        ("SELECT * FROM twin;", "matches the topics `Twin`, `twin`"),
+        ("SELECT * FROM pair;", "matches the topics `Pair`, `pAir`"),
         ("SELECT * FROM __own;", "__OWN does not exist."),
         ("SELECT * FROM secrets;", "SECRETS does not exist."),
         ("SELECT * FROM `_confluent-ksql-default__command_topic`;", "does not exist."),
@@ -144,11 +169,11 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
         r#"{"n":2,"x":2.5,"tags":[],"user":{"name":"ann"},"mixed":"one"}"#,
     ];
     topic_with(&sql, "typed", typed).await;
-    let columns = "ROWKEY STRING KEY, N BIGINT, X DECIMAL, AT STRING, OK BOOLEAN, TAGS ARRAY<STRING>, \
-                   USER STRUCT<ID BIGINT, NAME STRING>, MIXED JSONB, NONE JSONB";
+    let columns = "rowkey STRING KEY, n BIGINT, x DECIMAL, at STRING, ok BOOLEAN, tags ARRAY<STRING>, \
+                   user STRUCT<id BIGINT, name STRING>, mixed JSONB, none JSONB";
     let rows = json!([
-        [null, 1, 1, "2026-03-02", true, ["a"], { "ID": 7, "NAME": null }, "1", null],
-        [null, 2, 2.5, null, null, [], { "ID": null, "NAME": "ann" }, "\"one\"", null],
+        [null, 1, 1, "2026-03-02", true, ["a"], { "id": 7, "name": null }, "1", null],
+        [null, 2, 2.5, null, null, [], { "id": null, "name": "ann" }, "\"one\"", null],
     ]);
     check(&sql, "typed", columns, rows).await;
 
@@ -157,8 +182,8 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
         r#"{"Id":"b","City":"Brno"}"#,
     ];
     topic_with(&sql, "names", names).await;
-    let columns = "ROWKEY STRING KEY, `id` BIGINT, `Id` STRING, `first name` STRING, `from` BIGINT, \
-                   `rowtime` BIGINT, CITY STRING";
+    let columns = "rowkey STRING KEY, `id` BIGINT, `Id` STRING, `first name` STRING, `from` BIGINT, \
+                   `rowtime` BIGINT, city STRING";
     let rows =
         json!([[null, 1, "a", "ann", 2, 3, "Graz"], [null, null, "b", null, null, null, "Brno"]]);
     check(&sql, "names", columns, rows).await;
@@ -179,7 +204,7 @@ async fn array_in_a_field_of_mixed_types_stays_json() {
 #[tokio::test]
 async fn other_data_is_one_column() {
     let sql = SqlNode::start().await;
-    let text = "ROWKEY STRING KEY, VALUE STRING";
+    let text = "rowkey STRING KEY, value STRING";
     topic_with(&sql, "empty", [""; 0]).await;
     check(&sql, "empty", text, json!([])).await;
     topic_with(&sql, "mixed", ["a", "[1]", "{}"]).await;
@@ -187,7 +212,7 @@ async fn other_data_is_one_column() {
     create_topic(&sql, "raw", 1, "delete").await;
     let raw = record("raw", 0, START_MS, 7_i32.to_be_bytes().to_vec(), framed(999, b"\xff"));
     sql.produce(vec![raw]).await.expect("the write succeeds");
-    check(&sql, "raw", "ROWKEY INTEGER KEY, VALUE BYTES", json!([[7, "AAAAA+f/"]])).await;
+    check(&sql, "raw", "rowkey INTEGER KEY, value BYTES", json!([[7, "AAAAA+f/"]])).await;
 }
 
 #[tokio::test]
@@ -217,9 +242,9 @@ async fn both_ends_of_each_partition_are_sampled_and_the_rest_is_reported() {
                   Declare the column as NUMERIC";
     assert!(error.contains(advice), "{error}");
     let (rows, errors) = sql.prompt("SELECT COUNT(*) AS records, SUM(other) AS n FROM events;");
-    assert_eq!(rows, "RECORDS,N\n1001,1\n");
+    assert_eq!(rows, "records,n\n1001,1\n");
     for expected in [
-        "ROWKEY STRING, N BIGINT, OLDEST BIGINT, NEWEST BIGINT, OTHER BIGINT.",
+        "rowkey STRING, n BIGINT, oldest BIGINT, newest BIGINT, other BIGINT.",
         "lack the field events.rare.",
     ] {
         assert!(errors.contains(expected), "{errors}");
@@ -229,7 +254,7 @@ async fn both_ends_of_each_partition_are_sampled_and_the_rest_is_reported() {
 
     topic_with(&sql, "poisoned", [r#"{"n":1}"#, "oops", r#"{"n":2}"#]).await;
     let (rows, errors) = sql.prompt_skipping("SELECT n FROM poisoned;");
-    assert_eq!(rows, "N\n1\n2\n");
+    assert_eq!(rows, "n\n1\n2\n");
     assert!(errors.contains("1 record could not be read; first: poisoned-0 offset 1"), "{errors}");
 }
 
@@ -245,7 +270,7 @@ async fn compacted_topic_is_a_table() {
     assert_eq!(answer(&sql, "SELECT n FROM stock WHERE rowkey = 'b';").await, json!([]));
     let push = "SELECT rowkey FROM stock WHERE n = 3 EMIT CHANGES LIMIT 1;";
     assert_eq!(answer(&sql, push).await, json!([["a"]]));
-    check(&sql, "stock", "ROWKEY STRING PRIMARY KEY, N BIGINT", json!([["a", 3]])).await;
+    check(&sql, "stock", "rowkey STRING PRIMARY KEY, n BIGINT", json!([["a", 3]])).await;
 }
 
 #[tokio::test]
@@ -254,14 +279,14 @@ async fn columns_come_from_the_registry() {
     let register =
         async |subject, kind, schema| sql.register(subject, kind, schema).await.expect(schema);
     let avro = r#"{"type":"record","name":"R","fields":[{"name":"n","type":"int"}]}"#;
-    let columns = "ROWKEY STRING KEY, N INTEGER";
+    let columns = "rowkey STRING KEY, n INTEGER";
 
     let key_id = register("avro-key", "AVRO", r#""long""#).await;
     let id = register("avro-value", "AVRO", avro).await;
     create_topic(&sql, "avro", 1, "delete").await;
     let keyed = record("avro", 0, START_MS, framed(key_id, &[2]), framed(id, &[14]));
     sql.produce(vec![keyed]).await.expect("the write succeeds");
-    check(&sql, "avro", "ROWKEY BIGINT KEY, N INTEGER", json!([[1, 7]])).await;
+    check(&sql, "avro", "rowkey BIGINT KEY, n INTEGER", json!([[1, 7]])).await;
 
     topic_with(&sql, "no_subject", [framed(id, &[14])]).await;
     check(&sql, "no_subject", columns, json!([[null, 7]])).await;
@@ -269,7 +294,7 @@ async fn columns_come_from_the_registry() {
     topic_with(&sql, "no_records", [""; 0]).await;
     check(&sql, "no_records", columns, json!([])).await;
     topic_with(&sql, "primitive", [framed(key_id, &[14])]).await;
-    check(&sql, "primitive", "ROWKEY STRING KEY, VALUE BIGINT", json!([[null, 7]])).await;
+    check(&sql, "primitive", "rowkey STRING KEY, value BIGINT", json!([[null, 7]])).await;
 
     let messages = r#"syntax = "proto3"; message A { string s = 1; } message B { int32 n = 1; }"#;
     let id = register("proto-value", "PROTOBUF", messages).await;
@@ -279,13 +304,13 @@ async fn columns_come_from_the_registry() {
     let messages = "syntax = \"proto3\"; message A { int32 a = 1; } message B { int32 b = 1; }";
     let id = register("events-value", "PROTOBUF", messages).await;
     topic_with(&sql, "events", [framed(id, &[2, 2, 8, 7]), framed(id, &[0, 8, 5])]).await;
-    let columns = "ROWKEY STRING KEY, A INTEGER, B INTEGER";
+    let columns = "rowkey STRING KEY, a INTEGER, b INTEGER";
     check(&sql, "events", columns, json!([[null, null, 7], [null, 5, null]])).await;
 
     let schema = r#"{"type":"object","properties":{"n":{"type":"integer"}}}"#;
     let id = register("json_sr-value", "JSON", schema).await;
     topic_with(&sql, "json_sr", [framed(id, br#"{"n":7}"#)]).await;
-    check(&sql, "json_sr", "ROWKEY STRING KEY, N BIGINT", json!([[null, 7]])).await;
+    check(&sql, "json_sr", "rowkey STRING KEY, n BIGINT", json!([[null, 7]])).await;
 }
 
 #[tokio::test]
@@ -306,7 +331,7 @@ async fn view_fails_when_a_later_schema_lacks_its_column() {
     sql.produce(vec![renamed]).await.expect("the write succeeds");
     let failure = async || Ok(sql.rows("SELECT * FROM revenue;").await.err());
     let error = until("the view has failed", failure).await.expect("an error");
-    assert!(error.contains("no field for the column TOTAL"), "{error}");
+    assert!(error.contains("no field for the column total"), "{error}");
     let has_both =
         async || Ok((answer(&sql, "SELECT * FROM sold;").await == json!([[2]])).then_some(()));
     until("the other view counts both records", has_both).await.expect("a count");
@@ -337,5 +362,5 @@ async fn topic_that_the_server_may_not_read_is_not_sampled() {
         assert!(error.contains("Authorization denied to Read on topic(s): [payroll]"), "{error}");
     }
     let persistent = sql.execute("CREATE STREAM copy AS SELECT * FROM payroll;").await;
-    assert!(persistent.is_err_and(|error| !error.contains("SALARY")));
+    assert!(persistent.is_err_and(|error| !error.to_lowercase().contains("salary")));
 }

@@ -227,8 +227,8 @@ mod tests {
     /// Loads one byte at a time, and returns the rows or the error.
     fn load(options: &str, bytes: &[u8]) -> String {
         let columns =
-            vec![Column::key("ID", SqlType::Integer), Column::value("NAME", SqlType::String)];
-        let mut decoder = RowDecoder::new(parse_options(options), columns);
+            vec![Column::key("id", SqlType::Integer), Column::value("name", SqlType::String)];
+        let mut decoder = RowDecoder::new(parse_options(options), columns, Zone::UTC);
         let mut rows = Vec::new();
         let outcome = bytes.chunks(1).try_for_each(|byte| decoder.decode(byte, false, &mut rows));
         if let Err(error) = outcome.and_then(|()| decoder.decode(&[], true, &mut rows)) {

@@ -32,7 +32,7 @@ impl ResultTopic {
             ..ConsumerConfig::new(&servers.node.node.address.to_string(), None)
         })?;
         let view = deployment.view();
-        let partition = |index| TopicPartition::new(view.name.as_str(), index);
+        let partition = |index| TopicPartition::new(view.format.topic.as_str(), index);
         consumer.assign(&(0..view.partitions).map(partition).collect::<Vec<_>>()).await?;
         Ok(Self { consumer, messages: Vec::new() })
     }

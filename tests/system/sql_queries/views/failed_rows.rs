@@ -34,7 +34,7 @@ fn a_view_fails_on_all_servers_until_its_row_is_corrected_also_after_a_restart()
     let response = platform.servers[0].request_ok("POST", "/query-stream", &request);
     assert!(response.contains(r#""sqlState":"22012""#), "{response}");
     let skipping = platform.run("SET ottla.on_error = 'skip'; SELECT * FROM total;");
-    assert!(skipping.ends_with("SHARE\n5\n"), "{skipping}");
+    assert!(skipping.ends_with("share\n5\n"), "{skipping}");
 
     platform.run("PAUSE shares;");
     platform.kill_and_restart(0);
@@ -108,7 +108,7 @@ fn a_row_that_the_topic_rejects_fails_the_view_until_it_changes() {
     ));
     wait_for_error(&platform, "SELECT * FROM padded;", "but the topic's limit is");
     let skipping = platform.run("SET ottla.on_error = 'skip'; SELECT id FROM padded;");
-    assert!(skipping.ends_with("ID\na\n"), "{skipping}");
+    assert!(skipping.ends_with("id\na\n"), "{skipping}");
     platform.kill_and_restart(0);
     platform.run("INSERT INTO items VALUES ('b', 2);");
     platform.wait_for_rows("SELECT * FROM padded;", &["a,x", "b,xx"]);

@@ -24,7 +24,7 @@ fn a_view_can_be_scanned_looked_up_and_subscribed_to_on_any_server() {
     platform.run(&format!("CREATE {TOTALS} GROUP BY item;"));
     assert_eq!(platform.rows("SELECT * FROM totals;"), [",4", "a,9", "b,2"]);
     for server in &platform.servers {
-        assert_eq!(server.run_until_ok("SELECT * FROM totals WHERE item = 'a';"), "ITEM,N\na,9\n");
+        assert_eq!(server.run_until_ok("SELECT * FROM totals WHERE item = 'a';"), "item,n\na,9\n");
     }
     assert_eq!(platform.rows("SUBSCRIBE totals LIMIT 3;"), [",4", "a,9", "b,2"]);
     assert_eq!(platform.rows("SUBSCRIBE (SELECT n FROM orders WHERE n > 4) LIMIT 1;"), ["8"]);
@@ -85,7 +85,7 @@ fn a_view_whose_source_is_recreated_is_incomplete() {
 fn a_view_whose_topic_is_deleted_is_incomplete() {
     let platform = with_orders(1);
     platform.run(&format!("CREATE {TOTALS} GROUP BY item; SELECT * FROM totals;"));
-    platform.cluster.tool("topics", &["--delete", "--topic", "TOTALS"]);
+    platform.cluster.tool("topics", &["--delete", "--topic", "totals"]);
     until_true("the view is incomplete", || platform.view("TOTALS")["status"] == "INCOMPLETE");
 }
 

@@ -31,7 +31,7 @@ fn the_console_shows_a_view_in_its_flow_and_reports_a_value_that_does_not_fit() 
     produce(r#"{"price": 1}"#);
     sql.prompt("CREATE MATERIALIZED VIEW total AS SELECT SUM(price) AS price FROM sales;");
     wait_for_page(console, "/queries", &["<h2>Views</h2>", "TOTAL", "RUNNING", "/topics/sales"]);
-    for topic in ["sales", "TOTAL"] {
+    for topic in ["sales", "total"] {
         wait_for_page(console, &format!("/topics/{topic}/flow"), &["VIEW_TOTAL_"]);
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The input that the views have read is deleted, so only their stored state gives the results.
 
+use super::values;
 use crate::harness::wait::{WAIT_TIMEOUT, retry};
 use crate::kept::depot::joins::record;
 use crate::kept::depot::node::Depot;
@@ -74,6 +75,14 @@ pub fn continue_views(depot: &Depot) {
     for word in ["DROPPED", "INCOMPLETE", "FAILED", "ERROR"] {
         assert!(!listing.lines().skip(1).any(|line| line.contains(word)), "{listing}");
     }
+
+    // The rebuilt view overwrites the same keys, and its topic keeps the spelling of its fields.
+    let replacement = "CREATE OR REPLACE MATERIALIZED VIEW best AS
+        SELECT name, spent + 1 AS spent FROM spending ORDER BY 2 DESC LIMIT 1;";
+    depot.sql.run(replacement).expect("the view's source has all of its rows");
+    await_rows(depot, "best", "Ann,16");
+    let records = values(depot, &depot.client_settings(), "BEST");
+    assert!(records.iter().any(|value| value == r#"{"NAME":"Ann","SPENT":16}"#), "{records:?}");
 }
 
 fn write_customer(depot: &Depot, id: i32, name: &str, second: i64) {
