@@ -1,5 +1,4 @@
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.runtime.jobgraph.JobGraph;
@@ -17,7 +16,7 @@ import org.apache.flink.table.types.DataType;
  *
  * @param script statements that end with semicolons; the last statement is the query
  * @param topic the output topic
- * @param key the primary key of an updating result in uppercase, or empty for an append-only result
+ * @param key the primary key of an updating result, or empty for an append-only result
  * @param producer the settings of the sink's producer
  * @param sideInput the path of the file that {@link Functions.SideInput} loads
  */
@@ -59,11 +58,11 @@ public record SqlJob(String script, String topic, List<String> key, Map<String, 
                 .option("sink.buffer-flush.max-rows", "50000");
     }
 
-    /** Returns the query's columns with uppercase names, so that both engines write the same bytes. */
+    /** Returns the query's columns, with the primary key of an updating result. */
     private Schema schema(Table query) {
         Schema.Builder schema = Schema.newBuilder();
         for (Column column : query.getResolvedSchema().getColumns()) {
-            String name = column.getName().toUpperCase(Locale.ROOT);
+            String name = column.getName();
             DataType type = column.getDataType();
             schema.column(name, key.contains(name) ? type.notNull() : type);
         }

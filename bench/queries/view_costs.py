@@ -30,13 +30,13 @@ def latency(ottla: Ottla) -> str:
     ottla.execute(f"CREATE MATERIALIZED VIEW counts AS {QUERY}; SELECT * FROM counts")
     producer = Producer({"bootstrap.servers": ottla.broker, "linger.ms": 0})
     consumer = Consumer({"bootstrap.servers": ottla.broker, "group.id": "latency", "isolation.level": "read_committed"})
-    consumer.assign([TopicPartition("COUNTS", partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
+    consumer.assign([TopicPartition("counts", partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
     times = []
     for count in range(2, CHANGES + 2):
         time.sleep(0.7)
         start = time.monotonic()
         producer.produce("orders", '{"customer": "a"}')
-        while (record := consumer.poll(30)) is not None and json.loads(record.value() or "{}").get("N") != count:
+        while (record := consumer.poll(30)) is not None and json.loads(record.value() or "{}").get("n") != count:
             pass
         times.append((time.monotonic() - start) * 1000)
     producer.flush()

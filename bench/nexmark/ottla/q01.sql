@@ -1,3 +1,3 @@
 -- Currency conversion.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT auction, bidder, 0.908 * price AS price, date_time, extra FROM bid;

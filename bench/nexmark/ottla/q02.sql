@@ -1,3 +1,3 @@
 -- Selection.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT auction, price FROM bid WHERE auction % 123 = 0;

@@ -1,5 +1,5 @@
 -- Average winning price for each category.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT category, CAST(SUM(price) AS BIGINT) / COUNT(*) AS price
 FROM (
   SELECT a.category, MAX(b.price) AS price

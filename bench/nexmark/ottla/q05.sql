@@ -1,5 +1,5 @@
 -- Hot items: the auctions with the most bids in each hopping window.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 WITH counts AS (
   SELECT auction, window_start, window_end, COUNT(*) AS num
   FROM TABLE(HOP(TABLE bid, DESCRIPTOR(date_time), INTERVAL '2' SECOND, INTERVAL '10' SECOND))

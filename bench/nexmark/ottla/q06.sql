@@ -1,5 +1,5 @@
 -- The average of each seller's last ten winning bids.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 WITH winning AS (
   SELECT id, seller, price, date_time
   FROM (

@@ -1,5 +1,5 @@
 -- The highest bids in each tumbling window.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 WITH maxima AS (
   SELECT MAX(price) AS price, window_end
   FROM TABLE(TUMBLE(TABLE bid, DESCRIPTOR(date_time), INTERVAL '10' SECOND))

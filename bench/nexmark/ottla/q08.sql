@@ -1,5 +1,5 @@
 -- New users who opened an auction in the window in which they registered.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 WITH people AS (
   SELECT id, name, window_start, window_end
   FROM TABLE(TUMBLE(TABLE person, DESCRIPTOR(date_time), INTERVAL '10' SECOND))

@@ -1,5 +1,5 @@
 -- The winning bid of each auction.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT id, item_name, description, initial_bid, reserve, date_time,
   expires, seller, category, extra, auction, bidder, price, bid_date_time, bid_extra
 FROM (

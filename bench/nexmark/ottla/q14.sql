@@ -1,5 +1,5 @@
 -- Calculation.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT auction, bidder, 0.908 * price AS price,
   CASE
     WHEN date_time / 3600000 % 24 BETWEEN 8 AND 18 THEN 'dayTime'

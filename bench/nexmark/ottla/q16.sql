@@ -1,5 +1,5 @@
 -- Bidding statistics for each channel and day.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT channel, bid_day,
   MAX(FORMAT_TIMESTAMP(FROM_UNIXTIME(date_time), 'HH:mm')) AS bid_minute,
   COUNT(*) AS total_bids,

@@ -1,5 +1,5 @@
 -- Bidding statistics for each auction and day.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT auction, bid_day,
   COUNT(*) AS total_bids,
   COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,

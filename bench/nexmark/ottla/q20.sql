@@ -1,5 +1,5 @@
 -- Bids expanded with their auctions.
-CREATE MATERIALIZED VIEW results AS
+CREATE MATERIALIZED VIEW "results" AS
 SELECT b.auction,
   b.bidder, b.price, b.channel, b.url, b.date_time AS bid_date_time,
   b.extra AS bid_extra, a.item_name, a.description, a.initial_bid, a.reserve,

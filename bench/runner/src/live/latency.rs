@@ -52,7 +52,7 @@ pub fn check(suite: &Suite) -> Result<()> {
         for _ in 0..PAGES {
             let missing = || format!("a result is missing:\n{}", pipeline.server.log());
             let row: Value = serde_json::from_str(&results.next().with_context(missing)??)?;
-            ensure!(row["END_MS"] == time_ms - DELAY_MS, "unexpected result at {time_ms}: {row}");
+            ensure!(row["end_ms"] == time_ms - DELAY_MS, "unexpected result at {time_ms}: {row}");
         }
         latencies.push(sent_at.elapsed());
     }

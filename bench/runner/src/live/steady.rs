@@ -30,7 +30,7 @@ CREATE MATERIALIZED VIEW paths AS
 ";
 const EVENTS_PER_VISITOR: u64 = 2;
 const RESULTS_PER_VISITOR: [(&str, u64); 3] =
-    [("HOPS", 3), ("VISITS", 1), ("PATHS", EVENTS_PER_VISITOR)];
+    [("hops", 3), ("visits", 1), ("paths", EVENTS_PER_VISITOR)];
 
 const TICK: Duration = Duration::from_millis(200);
 const EVENTS_PER_TICK: u64 = 200;

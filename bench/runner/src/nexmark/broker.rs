@@ -33,7 +33,7 @@ pub struct Run {
 
 impl Run {
     pub fn results_topic(&self) -> String {
-        format!("{}.RESULTS", self.id)
+        format!("{}.results", self.id)
     }
 }
 

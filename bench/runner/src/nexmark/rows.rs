@@ -27,10 +27,10 @@ impl Rows {
             .map(|line| line.split_once('\t').with_context(|| format!("invalid record: {line}")))
             .collect::<Result<Vec<_>>>()?;
         let mut rows: Vec<String> = match changelog {
-            Changelog::Append => records.into_iter().map(|(_, row)| row.to_owned()).collect(),
+            Changelog::Append => records.into_iter().map(|(_, row)| folded(row)).collect(),
             Changelog::Upsert => {
                 let latest: HashMap<&str, &str> = records.into_iter().collect();
-                latest.into_values().filter(|row| *row != TOMBSTONE).map(str::to_owned).collect()
+                latest.into_values().filter(|row| *row != TOMBSTONE).map(folded).collect()
             }
         };
         ensure!(!rows.is_empty(), "the result is empty");
@@ -61,6 +61,15 @@ impl Rows {
     }
 }
 
+/// Converts a row's field names to lowercase. Release 0.4.0 writes them in uppercase.
+fn folded(row: &str) -> String {
+    let fold = |part: &str| match part.strip_suffix("\":").and_then(|rest| rest.rsplit_once('"')) {
+        Some((before, name)) => format!("{before}\"{}\":", name.to_lowercase()),
+        None => part.to_owned(),
+    };
+    row.split_inclusive(':').map(fold).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -83,6 +92,11 @@ mod tests {
         let records = "1\ta\n2\tb\n1\tc\n2\tnull\n3\tnull\n3\tc\n";
         let rows = Rows::parse(records, Changelog::Upsert).expect("valid records");
         assert_eq!(rows.0, ["c", "c"]);
+    }
+
+    #[test]
+    fn only_field_names_ignore_case() {
+        assert_eq!(folded(r#"{"ID":"A:B","URL":"C"}"#), r#"{"id":"A:B","url":"C"}"#);
     }
 
     #[test]
