@@ -265,6 +265,18 @@ impl Ord for Datum {
     }
 }
 
+/// Returns the elements of all dimensions of an array.
+pub fn leaves(elements: &[Datum]) -> Vec<&Datum> {
+    let mut leaves = Vec::with_capacity(elements.len());
+    for element in elements {
+        match element {
+            Datum::Array(inner) => leaves.extend(self::leaves(inner)),
+            leaf => leaves.push(leaf),
+        }
+    }
+    leaves
+}
+
 /// Returns the text of a `CHAR` without its trailing spaces.
 pub fn unpadded(text: &str) -> &str {
     text.trim_end_matches(' ')

@@ -117,6 +117,15 @@ impl Collation {
     pub fn compare(self, left: &Datum, right: &Datum) -> Ordering {
         match (left, right) {
             (Datum::String(left), Datum::String(right)) => self.compare_strings(left, right),
+            (Datum::Array(left), Datum::Array(right)) if self == Self::Postgresql => {
+                let pairs = left.iter().zip(right.iter());
+                let mut orderings = pairs.map(|(left, right)| {
+                    left.is_null().cmp(&right.is_null()).then_with(|| self.compare(left, right))
+                });
+                orderings
+                    .find(|ordering| ordering.is_ne())
+                    .unwrap_or_else(|| left.len().cmp(&right.len()))
+            }
             _ => left.cmp(right),
         }
     }

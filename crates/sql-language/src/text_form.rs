@@ -140,6 +140,41 @@ pub fn uuid(bits: u128) -> String {
     text
 }
 
+/// Splits an array of arrays, such as `{{1,2},{3,4}}`.
+pub(crate) fn inner_arrays(text: &str) -> Option<Vec<Option<String>>> {
+    let content = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();
+    let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
+    let is_separator = |next: char| {
+        match next {
+            _ if std::mem::take(&mut is_escaped) => {}
+            '\\' => is_escaped = true,
+            '"' => is_quoted = !is_quoted,
+            '{' if !is_quoted => depth += 1,
+            '}' if !is_quoted => depth -= 1,
+            ',' => return !is_quoted && depth == 0,
+            _ => {}
+        }
+        false
+    };
+    let arrays = content.split(is_separator).filter(|_| !content.is_empty()).map(str::trim);
+    let arrays: Vec<_> = arrays
+        .take(ELEMENTS_MAX + 1)
+        .map(|array| (!array.eq_ignore_ascii_case("null")).then(|| array.to_owned()))
+        .collect();
+    (arrays.len() <= ELEMENTS_MAX).then_some(arrays)
+}
+
+/// Returns the length of each dimension, or `None` unless the inner arrays all have one shape.
+pub fn dimensions(elements: &[Datum]) -> Option<Vec<usize>> {
+    let shape = |element: &Datum| match element {
+        Datum::Array(inner) => dimensions(inner),
+        _ => Some(Vec::new()),
+    };
+    let inner = elements.first().map_or(Some(Vec::new()), shape)?;
+    let is_rectangular = elements.iter().all(|element| shape(element).as_ref() == Some(&inner));
+    is_rectangular.then(|| [&[elements.len()][..], &inner].concat())
+}
+
 /// Splits an array with one dimension, such as `{a,"b c",NULL}`.
 pub fn array_elements(text: &str) -> Option<Vec<Option<String>>> {
     let content = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();

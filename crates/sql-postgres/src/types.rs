@@ -97,11 +97,13 @@ impl WireType {
         Some(Self { base, is_array: base.array_oid == oid })
     }
 
-    /// Returns the type in which a client receives values. PostgreSQL's arrays are rectangular, so
-    /// an array of arrays is JSON, like a struct or a map.
+    /// Returns the type in which a client receives values. A struct or a map is JSON, and so is an
+    /// array of them.
     pub fn from_sql(kind: &SqlType) -> Self {
         let scalar = match kind {
-            SqlType::Array(element) if !element.is_nested() => {
+            SqlType::Array(element)
+                if !element.any(&|part| matches!(part, SqlType::Map(..) | SqlType::Struct(_))) =>
+            {
                 return Self { is_array: true, ..Self::from_sql(element) };
             }
             SqlType::Boolean => Scalar::Boolean,

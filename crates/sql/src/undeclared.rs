@@ -101,6 +101,8 @@ pub struct TopicDescription {
 pub struct InferredSource {
     /// The stream or table.
     pub source: Arc<Source>,
+    /// The topic that was sampled.
+    pub topic: TopicDescription,
     /// One line that says what was inferred, and from what.
     pub notice: String,
 }
@@ -164,7 +166,7 @@ impl InferredSource {
             replicas: topic.replicas,
         };
         let notice = notice(&source, topic, &value.origin);
-        Ok(Self { source: Arc::new(source), notice })
+        Ok(Self { source: Arc::new(source), topic: topic.clone(), notice })
     }
 
     /// Returns the `CREATE STREAM` or `CREATE TABLE` statement that declares the same columns.

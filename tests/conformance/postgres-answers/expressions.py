@@ -31,7 +31,9 @@ class Generator:
 
         def value(kind: str) -> str:
             constant = self.constant(kind)
-            return "NULL" if not has_extremes and EXTREME.search(constant.strip("('")) else constant
+            # Ottla refuses a NUMERIC that is not a finite number.
+            is_refused = kind.startswith("num") and re.search("NaN|Infinity", constant)
+            return "NULL" if is_refused or not has_extremes and EXTREME.search(constant.strip("('")) else constant
 
         rows = ", ".join(f"({row}, {', '.join(value(kind) for _, kind in columns)})" for row in range(ROWS))
         definitions = ", ".join(f"{column} {TYPES[kind]}" for column, kind in columns)

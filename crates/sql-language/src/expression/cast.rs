@@ -33,6 +33,13 @@ pub fn is_supported(from: &SqlType, to: &SqlType, rules: Rules) -> bool {
         (Timestamp, Date | Time) | (Date, Timestamp) => true,
         (Boolean, SqlType::Integer) | (SqlType::Integer, Boolean) => rules.is_standard(),
         (Boolean, _) | (_, Boolean) => false,
+        // PostgreSQL would keep the dimensions.
+        (Array(from), Array(to))
+            if rules == Rules::Postgresql
+                && matches!((&**from, to.is_string()), (Array(_), true)) =>
+        {
+            false
+        }
         (Array(from), Array(to)) => is_supported(from, to),
         (Map(from_key, from), Map(to_key, to)) => {
             is_supported(from_key, to_key) && is_supported(from, to)

@@ -23,7 +23,15 @@ pub(super) fn convert(value: &Datum, to: &SqlType, zone: &Zone) -> Option<CallRe
         let fitted = number.and_then(|number| Datum::from_integer(number, to).ok());
         fitted.ok_or_else(|| format!("Numeric field overflow: {value} does not fit into {to}"))
     };
+    let is_special =
+        |text: &str| text_form::parse_double(text.trim()).is_some_and(|number| !number.is_finite());
     Some(match (value, to) {
+        _ if to.is_decimal()
+            && (value.as_str().is_some_and(is_special)
+                || value.is_floating() && !value.as_f64()?.is_finite()) =>
+        {
+            Err("NaN or an infinite NUMERIC is not supported. Use DOUBLE PRECISION".to_owned())
+        }
         // Only a cast spells out a boolean.
         (Datum::String(_) | Datum::Boolean(_), SqlType::String) => return None,
         (Datum::String(text) | Datum::Char(text), SqlType::Char(length)) => {
@@ -77,7 +85,12 @@ pub(super) fn convert(value: &Datum, to: &SqlType, zone: &Zone) -> Option<CallRe
         (Datum::String(text), SqlType::Array(kind)) => {
             let element =
                 |text: Option<String>| cast(&text.map_or(Datum::Null, Datum::string), kind);
-            let elements = text_form::array_elements(text).ok_or_else(invalid);
+            let split = if matches!(**kind, SqlType::Array(_)) {
+                text_form::inner_arrays
+            } else {
+                text_form::array_elements
+            };
+            let elements = split(text).ok_or_else(invalid);
             elements.and_then(|texts| texts.into_iter().map(element).collect()).map(Datum::Array)
         }
         (Datum::String(text), SqlType::Numeric) => {

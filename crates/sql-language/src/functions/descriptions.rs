@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 281] = [
+const DESCRIPTIONS: [(&str, &str); 286] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     (
@@ -221,6 +221,14 @@ const DESCRIPTIONS: [(&str, &str); 281] = [
     (
         "JSONB_BUILD_OBJECT",
         "A JSON object of alternating keys and values. Not in ksqlDB statements.",
+    ),
+    ("JSONB_DELETE", "The operator `-` as a function. Not in ksqlDB statements."),
+    ("JSONB_DELETE_PATH", "The operator `#-` as a function. Not in ksqlDB statements."),
+    ("JSONB_EXISTS", "The operator `?` as a function. Not in ksqlDB statements."),
+    ("JSONB_EXISTS_ALL", "The operator `?&` as a function. Not in ksqlDB statements."),
+    (
+        "JSONB_EXISTS_ANY",
+        "The operator for any of several keys as a function. Not in ksqlDB statements.",
     ),
     ("JSONB_EXTRACT_PATH", "The value at a path of keys and indexes. Not in ksqlDB statements."),
     (

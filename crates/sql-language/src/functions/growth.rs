@@ -48,7 +48,10 @@ fn joined(parts: &[Datum], separator_bytes: usize) -> usize {
 
 fn series(arguments: &[Datum]) -> usize {
     let distance = i128::from(integer_arg(arguments, 1)) - i128::from(integer_arg(arguments, 0));
-    let step = arguments.get(2).and_then(Datum::as_i64).map_or(distance.signum(), i128::from);
+    let step = match arguments.get(2) {
+        Some(Datum::Interval(length)) => length.length_us(),
+        step => step.and_then(Datum::as_i64).map_or(distance.signum(), i128::from),
+    };
     let count = distance.checked_div(step).unwrap_or(0).max(0);
     usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(ELEMENT_BYTES)
 }

@@ -23,8 +23,18 @@ pub use statistics::Statistic;
 pub(super) use statistics::register as register_statistics;
 
 /// Each alias and the function that it names.
-const ALIASES: [(&str, &str); 4] =
-    [("CEILING", "CEIL"), ("POW", "POWER"), ("SUBSTRING", "SUBSTR"), ("TRIM", "BTRIM")];
+const ALIASES: [(&str, &str); 9] = [
+    ("CEILING", "CEIL"),
+    // A driver such as JDBC's takes `?` for a parameter.
+    ("JSONB_EXISTS", "?"),
+    ("JSONB_EXISTS_ALL", "?&"),
+    ("JSONB_EXISTS_ANY", "?|"),
+    ("JSONB_DELETE", "-"),
+    ("JSONB_DELETE_PATH", "#-"),
+    ("POW", "POWER"),
+    ("SUBSTRING", "SUBSTR"),
+    ("TRIM", "BTRIM"),
+];
 
 /// Adds the functions. An alias can also name one of the `shared` functions.
 pub(super) fn register(

@@ -9,6 +9,7 @@ use super::{CallResult, FunctionRegistry, array_arg, string_arg};
 use crate::datum::Datum;
 use crate::interval::{self, Interval};
 use crate::rules::{Collation, Rules};
+use crate::text_form::dimensions;
 use crate::types::SqlType;
 
 /// The result type and the implementation for some arguments.
@@ -41,6 +42,18 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
 
 /// Registers the functions that have another result in PostgreSQL's language.
 pub(super) fn register_postgresql(functions: &mut FunctionRegistry) {
+    add_whole_group(functions, "ARRAY_AGG", "T", |inputs| {
+        let has_arrays = matches!(inputs.arguments[0], SqlType::Array(_));
+        let array = move |values: &[Datum]| {
+            let is_filled = |lengths: Vec<usize>| lengths.len() > 1 && !lengths.contains(&0);
+            match values {
+        [] => Ok(Datum::Null),
+        _ if !has_arrays || dimensions(values).is_some_and(is_filled) => Ok(Datum::Array(values.into())),
+        _ => Err("Cannot accumulate arrays that are null, are empty or differ in length. Use JSONB_AGG".to_owned()),
+    }
+        };
+        Ok((SqlType::array(inputs.arguments[0].clone()), Arc::new(array)))
+    });
     register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::Continuous));
 }
 

@@ -38,8 +38,8 @@ pub(super) struct Parser<'t> {
     pub(super) label: Option<Label>,
     /// The names of the `WITH` queries in scope.
     pub(super) with_names: Vec<String>,
-    /// The relations that earlier statements create.
-    pub(super) created: Vec<String>,
+    /// The relations that earlier statements create, and whether each is PostgreSQL's table.
+    pub(super) created: BTreeMap<String, bool>,
     /// The end and the exact name for the start of each name in the current statement that needs
     /// the catalog to be found.
     pub(super) respelled: BTreeMap<usize, (usize, String)>,
@@ -68,7 +68,7 @@ impl<'t> Parser<'t> {
             context,
             label: None,
             with_names: Vec::new(),
-            created: Vec::new(),
+            created: BTreeMap::new(),
             respelled: BTreeMap::new(),
         })
     }

@@ -1,11 +1,12 @@
 //! Parses `OVER` clauses and named windows.
 
 use super::syntax::{
-    AggregateExpr, Expr, FrameBound, FrameDistance, FrameUnit, Location, Over, SelectItem,
-    WindowFrame,
+    AggregateExpr, Expr, FrameBound, FrameDistance, FrameExclusion, FrameUnit, Location, Over,
+    SelectItem, WindowFrame,
 };
 use super::{Parser, TokenKind};
 use crate::error::{Error, Result};
+use crate::interval::Interval;
 
 const FRAME_UNITS: [(&str, FrameUnit); 3] =
     [("ROWS", FrameUnit::Rows), ("RANGE", FrameUnit::Range), ("GROUPS", FrameUnit::Groups)];
@@ -110,10 +111,15 @@ impl Parser<'_> {
             (FrameBound::CurrentRow | FrameBound::Following(_), FrameBound::Preceding(_))
                 | (FrameBound::Following(_), FrameBound::CurrentRow)
         );
-        if is_reversed || self.is_keyword(0, "EXCLUDE") {
+        if is_reversed {
             return Err(self.unsupported(location, "This frame", FRAME_HINT));
         }
-        Ok(Some(WindowFrame { unit, start, end }))
+        let exclusion =
+            FrameExclusion::ALL.into_iter().find(|rows| self.eat_keywords(rows.keywords()));
+        if exclusion.is_none() {
+            self.eat_keywords(&["EXCLUDE", "NO", "OTHERS"]);
+        }
+        Ok(Some(WindowFrame { unit, start, end, exclusion }))
     }
 
     /// Parses a bound, which can be unbounded only in the direction `outward`.
@@ -134,9 +140,19 @@ impl Parser<'_> {
         } else if unit == FrameUnit::Range && self.is_interval_next() {
             let length = self.interval()?;
             (length.length_ms() >= 0).then_some(FrameDistance::Interval(length))
+        } else if let TokenKind::Text(text) = &self.peek().kind
+            && unit == FrameUnit::Range
+            && let Some(length) =
+                Interval::parse(text).filter(|_| text.trim().parse::<f64>().is_err())
+        {
+            self.next();
+            (length.length_ms() >= 0).then_some(FrameDistance::Interval(length))
         } else {
             None
         };
+        if matches!(distance, Some(FrameDistance::Interval(_))) && self.eat_symbol("::") {
+            self.expect_keyword("INTERVAL")?;
+        }
         match distance {
             Some(distance) if self.eat_keyword("PRECEDING") => Ok(FrameBound::Preceding(distance)),
             Some(distance) if self.eat_keyword("FOLLOWING") => Ok(FrameBound::Following(distance)),

@@ -268,7 +268,8 @@ impl fmt::Display for WindowFrame {
             "{unit} BETWEEN {} AND {}",
             bound(self.start, "PRECEDING"),
             bound(self.end, "FOLLOWING")
-        )
+        )?;
+        self.exclusion.map_or(Ok(()), |rows| write!(f, " {}", rows.keywords().join(" ")))
     }
 }
 

@@ -85,7 +85,7 @@ impl Parser<'_> {
         let existing = similar.iter().find(|other| shown(other) == spelling);
         let existing = existing.filter(|_| !similar.contains(&name)).cloned();
         let name = self.respell(start, name, existing);
-        self.created.push(name.clone());
+        self.created.entry(name.clone()).or_default();
         Ok((name, spelling))
     }
 
@@ -95,10 +95,15 @@ impl Parser<'_> {
         if is_exact { name.to_owned() } else { name.to_uppercase() }
     }
 
+    pub(super) fn is_postgresql_table(&self, name: &str) -> bool {
+        self.created.get(name) == Some(&true)
+            || self.context.relations.is_some_and(|all| all.is_postgresql_table(name))
+    }
+
     fn similar(&self, name: &str) -> Vec<String> {
         let Some(relations) = self.context.relations else { return Vec::new() };
         let mut similar = relations.similar(name);
-        similar.extend(self.created.iter().filter(|other| are_similar(name, other)).cloned());
+        similar.extend(self.created.keys().filter(|other| are_similar(name, other)).cloned());
         similar.sort();
         similar.dedup();
         similar

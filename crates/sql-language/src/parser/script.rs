@@ -57,7 +57,7 @@ pub fn parse_script_in(
     text: &str,
     variables: &HashMap<String, String>,
     types: &mut CustomTypes,
-    context: Context<'_>,
+    mut context: Context<'_>,
 ) -> Result<Vec<Command>> {
     check_size(text)?;
     if !text.contains("${") {
@@ -66,6 +66,7 @@ pub fn parse_script_in(
     let mut variables = variables.clone();
     let mut parsed = Vec::new();
     let mut substituted_bytes = 0;
+    let mut created = Default::default();
     for (start, end) in statement_ranges(text) {
         // Pad the statement so that error locations are relative to the whole script.
         let before = &text[..start];
@@ -73,7 +74,10 @@ pub fn parse_script_in(
         let mut padded = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
         padded += &substitute_within(&text[start..end], &variables, &mut substituted_bytes)?;
         check_size(&padded)?;
-        for command in parse_verbatim_in(&padded, types, context)? {
+        let mut parser = Parser { created, ..Parser::new(&padded, types, context)? };
+        let commands = parser.commands()?;
+        (context.language, created) = (parser.context.language, parser.created);
+        for command in commands {
             match &command {
                 Command::Statement(parsed) => match &parsed.statement {
                     Statement::Define(name, value) => {
@@ -101,12 +105,17 @@ pub fn parse_verbatim_in(
     types: &mut CustomTypes,
     context: Context<'_>,
 ) -> Result<Vec<Command>> {
-    let mut parser = Parser::new(text, types, context)?;
-    let mut commands = Vec::new();
-    while parser.peek().kind != TokenKind::End {
-        commands.push(parser.command()?);
+    Parser::new(text, types, context)?.commands()
+}
+
+impl Parser<'_> {
+    fn commands(&mut self) -> Result<Vec<Command>> {
+        let mut commands = Vec::new();
+        while self.peek().kind != TokenKind::End {
+            commands.push(self.command()?);
+        }
+        Ok(commands)
     }
-    Ok(commands)
 }
 
 /// Parses the stored text of an expression in PostgreSQL's language.

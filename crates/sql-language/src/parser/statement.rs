@@ -12,7 +12,7 @@ use crate::datetime::ZONE_SETTING;
 use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::row_error::ON_ERROR_SETTING;
-use crate::rules::Language;
+use crate::rules::{LANGUAGE_PROPERTY, Language};
 
 /// The keywords that can start a statement.
 pub const STATEMENTS: &[&str] = &[
@@ -67,7 +67,13 @@ impl Parser<'_> {
                 if !has_no_operator && !self.eat_keyword("TO") {
                     self.expect_symbol("=")?;
                 }
-                Ok(Statement::Set(key, self.string_literal()?))
+                let value = self.string_literal()?;
+                if let Some(language) =
+                    Language::from_name(&value).filter(|_| key == LANGUAGE_PROPERTY)
+                {
+                    self.context.language = language;
+                }
+                Ok(Statement::Set(key, value))
             }
             "UNSET" => {
                 self.next();
@@ -146,6 +152,7 @@ impl Parser<'_> {
         if kind == SourceKind::Table && !is_source && !or_replace && self.is_plain_table_next() {
             self.is_ksqldb = false;
             let (name, topic) = self.new_relation(if_not_exists)?;
+            self.created.insert(name.clone(), true);
             let (elements, rules) = self.table_elements()?;
             return Ok(Statement::Create(CreateSource {
                 kind,
@@ -271,8 +278,7 @@ impl Parser<'_> {
             let query = Box::new(self.query()?);
             return Ok(Statement::InsertSelect { target, location, properties, query });
         }
-        let is_postgresql_table =
-            self.context.relations.is_some_and(|all| all.is_postgresql_table(&target));
+        let is_postgresql_table = self.is_postgresql_table(&target);
         self.is_ksqldb = self.context.language == Language::Ksqldb && !is_postgresql_table;
         let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
         self.expect_keyword("VALUES")?;
@@ -325,7 +331,7 @@ impl Parser<'_> {
         }
         let kind = self.source_kind()?;
         let name = self.relation()?;
-        self.is_ksqldb = !self.context.relations.is_some_and(|all| all.is_postgresql_table(&name));
+        self.is_ksqldb = !self.is_postgresql_table(&name);
         let columns = self.list(|parser| {
             parser.expect_keyword("ADD")?;
             parser.eat_keyword("COLUMN");

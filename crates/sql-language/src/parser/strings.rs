@@ -62,10 +62,15 @@ fn escaped_character(characters: &mut Characters<'_>) -> Option<char> {
         'n' => '\n',
         'r' => '\r',
         't' => '\t',
-        'u' => char::from_u32(number(characters, 16, 4)?)?,
-        'U' => char::from_u32(number(characters, 16, 8)?)?,
+        'u' => code_point(characters, 4)?,
+        'U' => code_point(characters, 8)?,
         other => other,
     })
+}
+
+fn code_point(characters: &mut Characters<'_>, digits: usize) -> Option<char> {
+    let found = characters.clone().take(digits).take_while(|(_, next)| next.is_ascii_hexdigit());
+    (found.count() == digits).then(|| char::from_u32(number(characters, 16, digits)?))?
 }
 
 /// Reads a number of at least one digit.

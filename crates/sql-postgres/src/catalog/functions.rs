@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use ottla_sql::datum::Datum;
 use ottla_sql::functions::{FunctionRegistry, array_arg, integer_arg, string_arg};
-use ottla_sql::parser::is_plain_name;
+use ottla_sql::names::quote_identifier;
 
 use super::listing::{Listing, all_types};
 use crate::settings::{SERVER_VERSION, Settings};
@@ -166,13 +166,4 @@ fn register_arrays(registry: &mut FunctionRegistry) {
         };
         Ok(Datum::array((1..).zip(array_arg(arguments, 0)).map(entry)))
     });
-}
-
-/// Puts a name in double quotes, unless a query can write it without them.
-fn quote_identifier(name: &str) -> String {
-    if !name.contains(char::is_uppercase) && is_plain_name(&name.to_ascii_uppercase()) {
-        name.to_owned()
-    } else {
-        format!("\"{}\"", name.replace('"', "\"\""))
-    }
 }

@@ -3,7 +3,7 @@
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use ottla_java::calendar::DAY_MS;
 use ottla_sql::datetime::Zone;
-use ottla_sql::datum::Datum;
+use ottla_sql::datum::{Datum, leaves};
 use ottla_sql::interval::Interval;
 use ottla_sql::text_form::{self, ELEMENTS_MAX};
 
@@ -24,16 +24,22 @@ const JSONB_VERSION: u8 = 1;
 pub(super) fn encode(value: &Datum, kind: WireType, zone: &Zone, out: &mut BytesMut) -> Result<()> {
     match value {
         Datum::Array(elements) if kind.is_array => {
-            out.put_i32((!elements.is_empty()).into());
-            out.put_i32(elements.iter().any(Datum::is_null).into());
+            let lengths = text_form::dimensions(elements).ok_or_else(|| {
+                Error::unsupported(
+                    "The binary format cannot hold arrays of different lengths. Use TO_JSON.",
+                )
+            })?;
+            let leaves = leaves(elements);
+            let lengths = if leaves.is_empty() { &[][..] } else { &lengths };
+            out.put_i32(lengths.len() as i32);
+            out.put_i32(leaves.iter().any(|leaf| leaf.is_null()).into());
             out.put_u32(kind.base.oid);
-            if !elements.is_empty() {
-                out.put_i32(i32::try_from(elements.len()).unwrap_or(i32::MAX));
+            for length in lengths {
+                out.put_i32(i32::try_from(*length).unwrap_or(i32::MAX));
                 out.put_i32(1);
             }
-            let encode =
-                |element| super::encode(element, kind.element(), Format::Binary, zone, out);
-            elements.iter().try_for_each(encode)
+            let encode = |leaf| super::encode(leaf, kind.element(), Format::Binary, zone, out);
+            leaves.into_iter().try_for_each(encode)
         }
         _ => encode_scalar(value, kind, zone, out).ok_or_else(|| {
             let message = format!("{value} is out of range for type {}.", kind.title(-1));

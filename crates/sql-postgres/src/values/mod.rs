@@ -91,7 +91,15 @@ pub(crate) fn decode(
 /// Reads a value for a column.
 pub(crate) fn parse_for_column(text: &str, kind: &SqlType, zone: &Zone) -> Result<Expr> {
     let wire_type = WireType::from_sql(kind);
-    if kind.is_nested() && !wire_type.is_array {
+    let has_dimensions =
+        wire_type.is_array && matches!(kind, SqlType::Array(element) if element.is_nested());
+    if has_dimensions && text.trim_start().starts_with('{') {
+        return Ok(Expr::Cast(
+            Box::new(Expr::Literal(Datum::string(text))),
+            kind.with_microseconds(),
+        ));
+    }
+    if has_dimensions || kind.is_nested() && !wire_type.is_array {
         let json = Json::parse_exact(text).ok();
         return json.and_then(|json| json_value(&json, kind)).ok_or_else(|| {
             let message = format!("{} is not JSON of the type {kind}.", excerpt(text));

@@ -14,7 +14,7 @@ use crate::types::WireType;
 pub(crate) fn text<'v>(value: &'v Datum, kind: WireType, zone: &Zone) -> Cow<'v, str> {
     match value {
         Datum::Array(elements) if kind.is_array => {
-            text_form::array(elements, |element| text(element, kind.element(), zone)).into()
+            text_form::array(elements, |element| text(element, kind, zone)).into()
         }
         Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => json(value, zone).to_string().into(),
         // A push query has ksqlDB's instants.

@@ -14,7 +14,6 @@ mod undeclared;
 mod views;
 mod warnings;
 
-use ottla_sql::parser::syntax::SelectItem;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +24,7 @@ use ottla_sql::budget::MemoryBudget;
 use ottla_sql::datum::Row;
 use ottla_sql::engine::{ResultRow, SelectPlan, ViewStores};
 use ottla_sql::parser::request::{Command as Parsed, Request};
-use ottla_sql::parser::syntax::{Expr, Query, Statement};
+use ottla_sql::parser::syntax::{Expr, Query, SelectItem, Statement};
 use ottla_sql::types::{Column, SqlType};
 use ottla_streams::StreamsConfig;
 use tokio::sync::mpsc;
@@ -41,7 +40,9 @@ use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
 pub(crate) use standard::{ScanProgress, is_intact};
 use undeclared::described_topics;
-pub(crate) use undeclared::{infer_sources, infer_sources_for, visible_topics};
+pub(crate) use undeclared::{
+    find_missing_fields, infer_sources, infer_sources_for, visible_topics,
+};
 use views::AwaitedViews;
 use warnings::Warning;
 

@@ -9,6 +9,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::rules::Language;
 use ottla_sql::undeclared::InferredSource;
+use ottla_sql::undeclared::TopicName;
 
 use super::push::run_blocking;
 use super::undeclared::infer_sources_for;
@@ -19,7 +20,6 @@ use crate::json::{object, strings, text};
 use crate::rights::revocation::Permit;
 use crate::server::Server;
 use crate::statements::Session;
-use ottla_sql::undeclared::TopicName;
 
 /// Messages of one line each.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +48,11 @@ pub(crate) async fn prepare(
         infer_sources_for(server, session, &TopicName::all_in(&expanded, &unknown), language)
             .await?;
     session.inferred.extend(inferred);
+    if language == Language::Postgresql && !session.inferred.is_empty() {
+        let mut inputs = std::mem::take(&mut session.inferred);
+        Box::pin(super::find_missing_fields(server, session, query, &mut inputs)).await?;
+        session.inferred = inputs;
+    }
     let permit = Permit::for_query(server, session, query)?;
     let mut notices = Notices::for_inferred(&session.inferred);
     if !session.skips_forwarding {

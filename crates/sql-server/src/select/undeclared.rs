@@ -11,6 +11,8 @@ use std::sync::Arc;
 use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
 use ottla_sql::engine::{TopicFilter, TopicSize};
+use ottla_sql::formats::FormatKind;
+use ottla_sql::parser::syntax::Query;
 use ottla_sql::rules::Language;
 use ottla_sql::undeclared::{InferredSource, TopicDescription, TopicName};
 
@@ -19,6 +21,8 @@ use crate::rights::{self, Action, Rights};
 use crate::server::Server;
 use crate::statements::{Session, check_readable};
 
+/// Maximum number of fields for which the topics of one statement are searched.
+const SEARCHES_MAX: usize = 8;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// Returns a source for each name that refers to a topic and not to a stream or table.
@@ -61,10 +65,38 @@ pub(crate) async fn infer_sources_for(
             replicas: topics[topic].replicas,
             is_compacted: is_compacted(server, topic).await?,
         };
-        sources
-            .push(Box::pin(infer_source(server, &engine, name.name, description, language)).await?);
+        sources.push(
+            Box::pin(infer_source(server, &engine, name.name, description, language, &[])).await?,
+        );
     }
     Ok(sources)
+}
+
+/// Searches the topics of a query in PostgreSQL's language for the fields that it names, but that
+/// neither their samples nor its other sources have.
+pub(crate) async fn find_missing_fields(
+    server: &Server,
+    session: &Session,
+    query: &Query,
+    inputs: &mut [InferredSource],
+) -> Result<(), ApiError> {
+    let is_sampled = |input: &InferredSource| input.source.format.value.kind == FormatKind::Json;
+    let mut fields = Vec::new();
+    while fields.len() < SEARCHES_MAX && inputs.iter().any(is_sampled) {
+        let mut engine = server.metastore().engine.clone();
+        Session { inferred: inputs.to_vec(), ..session.clone() }.apply_to(&mut engine);
+        let (planner, query) = (engine.clone(), query.clone());
+        let missing = super::push::run_blocking(move || Ok(planner.missing_column(&query))).await?;
+        let Some(field) = missing.filter(|field| !fields.contains(field)) else { break };
+        fields.push(field);
+        for input in inputs.iter_mut().filter(|input| is_sampled(input)) {
+            let (name, topic) = (&input.source.name, input.topic.clone());
+            *input =
+                Box::pin(infer_source(server, &engine, name, topic, Language::Postgresql, &fields))
+                    .await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the topics that the caller may describe.
@@ -111,9 +143,10 @@ async fn infer_source(
     name: &str,
     topic: TopicDescription,
     language: Language,
+    fields: &[String],
 ) -> Result<InferredSource, ApiError> {
     let config = super::consumer_config(server, &engine.client_config())?;
-    let sample = sampling::read_sample(config, &topic.name).await?;
+    let sample = sampling::read_sample(config, &topic.name, fields).await?;
     let schemas = Arc::clone(&engine.schemas);
     let name = name.to_owned();
     super::push::run_blocking(move || {

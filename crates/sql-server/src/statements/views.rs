@@ -11,6 +11,8 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::row_error::OnError;
+use ottla_sql::rules::Language;
+use ottla_sql::undeclared::TopicName;
 
 use super::dropped_rows::DropTotals;
 use super::queries::{self, ListedQuery};
@@ -18,11 +20,9 @@ use super::statistics::TaskFigures;
 use super::{Session, list};
 use crate::error::ApiError;
 use crate::json::{field, number, object, strings, text};
-use crate::select::infer_sources_for;
+use crate::select::{find_missing_fields, infer_sources_for};
 use crate::server::Server;
 use crate::views::{RunningView, describe_failures, offsets, skip_hint, with_inputs};
-use ottla_sql::rules::Language;
-use ottla_sql::undeclared::TopicName;
 
 /// `SHOW VIEWS` must work during an outage, and then leaves out what the brokers would provide.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,6 +37,7 @@ pub(super) async fn infer_inputs(
     let catalog = &metastore.engine.catalog;
     let mut created = BTreeSet::new();
     let mut names = BTreeMap::new();
+    let mut queries = Vec::new();
     for command in statements {
         let Parsed::Statement(parsed) = command else { continue };
         let statement = match &parsed.statement {
@@ -44,6 +45,7 @@ pub(super) async fn infer_inputs(
             other => other,
         };
         if let Statement::CreateView(create) = statement {
+            queries.push(&create.query);
             let query = catalog.expand_views(&create.query);
             let read: Vec<_> = query.sources().filter(|name| !created.contains(name)).collect();
             names.extend(
@@ -58,7 +60,11 @@ pub(super) async fn infer_inputs(
     }
     let names: Vec<_> =
         names.iter().map(|(name, &is_folded)| TopicName { name, is_folded }).collect();
-    session.view_inputs = infer_sources_for(server, session, &names, Language::Postgresql).await?;
+    let mut inputs = infer_sources_for(server, session, &names, Language::Postgresql).await?;
+    for query in queries {
+        Box::pin(find_missing_fields(server, session, query, &mut inputs)).await?;
+    }
+    session.view_inputs = inputs;
     Ok(())
 }
 

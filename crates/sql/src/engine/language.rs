@@ -93,6 +93,12 @@ impl Engine {
         }
     }
 
+    /// Returns the first column that a query in PostgreSQL's language names, but that no source has.
+    pub fn missing_column(&self, query: &Query) -> Option<String> {
+        let query = self.catalog.expand_views(query);
+        standard::missing_column(&query, &self.finite_planner(Language::Postgresql))
+    }
+
     fn plan_one_time(&self, query: &Query, views: ViewStores) -> Result<SelectPlan> {
         let query = self.catalog.expand_views(query);
         let plan = standard::plan_one_time(&query, &self.finite_planner(Language::Postgresql))?;

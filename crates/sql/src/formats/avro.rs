@@ -90,9 +90,9 @@ fn logical(base: &str, name: &str, logical: &str) -> Json {
     ])
 }
 
-fn in_microseconds(logical: &str, connect: Option<&str>) -> Json {
-    let members = [("type", "long"), ("logicalType", logical)].into_iter();
-    let members = members.chain(connect.map(|name| ("connect.name", name)));
+/// Connect has no such types, so its sinks go by Debezium's names.
+fn in_microseconds(logical: &str, connect: &str) -> Json {
+    let members = [("type", "long"), ("logicalType", logical), ("connect.name", connect)];
     Json::object(members.map(|(name, value)| (name, json::text(value))))
 }
 
@@ -106,11 +106,13 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
             Json::object([("type", json::text("int")), ("connect.type", json::text("int16"))])
         }
         SqlType::Real => json::text("float"),
-        SqlType::LocalTime => in_microseconds("time-micros", Some("io.debezium.time.MicroTime")),
+        SqlType::LocalTime => in_microseconds("time-micros", "io.debezium.time.MicroTime"),
         SqlType::LocalTimestamp => {
-            in_microseconds("local-timestamp-micros", Some("io.debezium.time.MicroTimestamp"))
+            in_microseconds("local-timestamp-micros", "io.debezium.time.MicroTimestamp")
         }
-        SqlType::Timestamptz => in_microseconds("timestamp-micros", None),
+        SqlType::Timestamptz => {
+            in_microseconds("timestamp-micros", "io.debezium.time.MicroTimestamp")
+        }
         SqlType::String | SqlType::Char(_) | SqlType::Interval => json::text("string"),
         SqlType::Uuid => Json::object([
             ("type", json::text("string")),

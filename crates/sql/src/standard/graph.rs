@@ -30,6 +30,8 @@ use crate::types::SqlType;
 
 /// Maximum number of relations, both in the graph and with every use of a `WITH` name expanded.
 const RELATIONS_MAX: usize = 500;
+/// The limit with expanded `WITH` names for a one-time query. Query 14 of TPC-DS needs it.
+const EXPANDED_MAX: usize = 1500;
 /// Maximum number of columns in a query.
 const COLUMNS_MAX: usize = 20_000;
 /// Maximum number of types nested in an expression's type. Each subquery can double it.
@@ -363,7 +365,7 @@ impl<'p> Graph<'p> {
     ) -> Result<RelationId> {
         let read = || inputs.iter().map(|input| &self.relations[*input]);
         let size = 1 + read().map(|input| input.size).sum::<usize>();
-        if size > RELATIONS_MAX
+        if size > if self.is_continuous() { RELATIONS_MAX } else { EXPANDED_MAX }
             || self.relations.len() >= RELATIONS_MAX
             || self.columns.len() > COLUMNS_MAX
         {

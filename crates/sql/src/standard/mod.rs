@@ -50,6 +50,12 @@ pub fn plan_one_time(query: &Query, planner: &Planner<'_>) -> Result<Plan> {
     plan_as(query, graph, SourceKind::Stream)
 }
 
+/// Returns the first name in a query that is no column.
+pub(crate) fn missing_column(query: &Query, planner: &Planner<'_>) -> Option<String> {
+    let query = Query { emit: None, ..query.clone() };
+    bind::missing_column(&query, Graph::new(planner, QueryMode::OneTime, QueryForm::Relational))
+}
+
 /// Plans the query of a materialized view or a subscription. `names` replace the names of its
 /// leading columns.
 pub(crate) fn plan_view(query: &Query, planner: &Planner<'_>, names: &[String]) -> Result<Plan> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -19,8 +20,6 @@ use ottla_streams_core::task::InputRecord;
 /// The time of the engine's clock: 2024-03-15 12:34:56.789 UTC.
 const NOW_MS: i64 = 1_710_506_096_789;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Column constraints, which a stream does not have.
-const CONSTRAINTS: [&str; 2] = [" PRIMARY KEY", " NOT NULL"];
 
 #[derive(Default)]
 pub struct Answer {
@@ -39,7 +38,10 @@ pub struct Database {
 
 impl Database {
     pub fn new() -> Self {
-        let context = FunctionContext { now: Arc::new(|| NOW_MS), ..FunctionContext::default() };
+        // The rows of a table without a primary key need distinct keys.
+        let count = AtomicU64::new(0);
+        let random = Arc::new(move || count.fetch_add(1, Ordering::Relaxed));
+        let context = FunctionContext { now: Arc::new(|| NOW_MS), random };
         let mut engine = Engine::new(Arc::new(MemorySchemas::default()), context);
         engine.set_zone("UTC").expect("UTC is a time zone");
         engine
@@ -50,13 +52,12 @@ impl Database {
         Self { engine, topics: BTreeMap::new(), processing_log }
     }
 
-    /// Runs one statement, which has no semicolon. `CREATE INDEX` is ignored, and a `CREATE TABLE`
-    /// without a `WITH` clause declares a stream. Any other statement reaches the engine unchanged.
+    /// Runs one statement, which has no semicolon. `CREATE INDEX` is ignored.
     pub fn run(&mut self, sql: &str) -> Result<Answer, Box<dyn Error>> {
         if sql.starts_with("CREATE INDEX ") || sql.starts_with("CREATE UNIQUE INDEX ") {
             return Ok(Answer::default());
         }
-        let text = stream_declaration(sql).unwrap_or_else(|| format!("{sql};"));
+        let text = format!("{sql};");
         let statements = self.engine.parse(&text)?;
         let [parsed] = &statements[..] else { return Err("expected one statement".into()) };
         if let Statement::Select(query) = &parsed.statement {
@@ -115,17 +116,4 @@ impl Database {
         query.finish(&mut output)?;
         Ok(Answer { column_count, rows, reported: self.processing_log.try_iter().collect() })
     }
-}
-
-/// Translates the `CREATE TABLE` statement of a relational database. Its table can have equal rows,
-/// like a stream.
-fn stream_declaration(sql: &str) -> Option<String> {
-    let definition = sql.strip_prefix("CREATE TABLE ").filter(|rest| !rest.contains("WITH ("))?;
-    let (name, columns) = definition.split_once('(')?;
-    let name = name.trim();
-    let columns = CONSTRAINTS.iter().fold(columns.to_owned(), |text, word| text.replace(word, ""));
-    Some(format!(
-        "CREATE STREAM {name} ({columns} \
-         WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, VALUE_FORMAT='JSON');"
-    ))
 }

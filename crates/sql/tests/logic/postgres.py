@@ -26,7 +26,6 @@ ENGINE = "postgresql"
 SEPARATOR = "----"
 # The object IDs of bigint, smallint, integer, real, double precision and numeric.
 NUMBER_TYPES = {20, 21, 23, 700, 701, 1700}
-TIMESTAMPTZ = 1184
 SQLSTATE = re.compile(r"[0-9]{2}[0-9A-Z]{3}")
 SETTINGS = "-c fsync=off -c jit=off -c timezone=UTC -c statement_timeout=60s"
 
@@ -105,8 +104,6 @@ def format_value(value: bytes | None, type_id: int, letter: str) -> str:
         return str(int(Decimal(text)))
     if type_id in NUMBER_TYPES and letter == "R":
         return f"{float(text):.3f}"
-    if type_id == TIMESTAMPTZ:
-        return text.removesuffix("+00")
     return text or "(empty)"
 
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use crate::datum::Datum;
+use crate::datum::{Datum, leaves};
 use crate::functions::strings::count;
 use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
 use crate::parser::syntax::{ANY_OF, CONCATENATION, ELEMENTS, SLICE};
@@ -49,18 +49,6 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         let range = bound(integer_arg(a, 1).saturating_sub(1))..bound(integer_arg(a, 2));
         Ok(Datum::Array(elements.get(range).unwrap_or_default().into()))
     });
-}
-
-/// Returns the elements of all dimensions of an array.
-pub(super) fn leaves(elements: &[Datum]) -> Vec<&Datum> {
-    let mut leaves = Vec::with_capacity(elements.len());
-    for element in elements {
-        match element {
-            Datum::Array(inner) => leaves.extend(self::leaves(inner)),
-            leaf => leaves.push(leaf),
-        }
-    }
-    leaves
 }
 
 fn register_comparisons(functions: &mut FunctionRegistry) {

@@ -1,9 +1,10 @@
-//! `FORMAT`, with the specifiers `%s` and `%L`, argument positions and constant widths.
+//! `FORMAT`, with the specifiers `%s`, `%I` and `%L`, argument positions and constant widths.
 
 use std::borrow::Cow;
 
 use crate::datum::{Datum, heap_bytes};
 use crate::functions::{CallResult, FunctionRegistry, string_arg};
+use crate::names::quote_identifier;
 use crate::text_form;
 
 /// A specifier such as `%2$-10s`.
@@ -12,7 +13,8 @@ struct Specifier {
     argument: usize,
     width: usize,
     is_left_aligned: bool,
-    is_quoted: bool,
+    /// `s`, `I` or `L`
+    kind: char,
 }
 
 enum Piece<'a> {
@@ -52,7 +54,11 @@ fn format(arguments: &[Datum]) -> CallResult {
             Piece::Text(text) => result.push_str(text),
             Piece::Value(specifier) => {
                 let value = arguments.get(specifier.argument);
-                specifier.write(value.ok_or("Too few arguments for FORMAT")?, &mut result);
+                let value = value.ok_or("Too few arguments for FORMAT")?;
+                if specifier.kind == 'I' && value.is_null() {
+                    return Err("NULL cannot be formatted as an identifier".to_owned());
+                }
+                specifier.write(value, &mut result);
             }
         }
         Ok(())
@@ -73,7 +79,7 @@ fn visit_pieces(
             continue;
         }
         let (specifier, rest) = Specifier::parse(rest, argument + 1)
-            .ok_or("A specifier must be %%, or %[position$][-][width] followed by s or L")?;
+            .ok_or("A specifier must be %%, or %[position$][-][width] followed by s, I or L")?;
         argument = specifier.argument;
         template = rest;
         visit(Piece::Value(specifier))?;
@@ -95,15 +101,16 @@ impl Specifier {
             argument,
             width: if digits.is_empty() { 0 } else { number(digits)? },
             is_left_aligned: layout.starts_with('-'),
-            is_quoted: rest.starts_with('L'),
+            kind: rest.chars().next()?,
         };
-        Some((specifier, rest.strip_prefix(['s', 'L'])?))
+        Some((specifier, rest.strip_prefix(['s', 'I', 'L'])?))
     }
 
     fn write(&self, value: &Datum, result: &mut String) {
         let text = match value {
-            Datum::Null => Cow::Borrowed(if self.is_quoted { "NULL" } else { "" }),
-            _ if self.is_quoted => Cow::Owned(quote(&text_form::text(value))),
+            Datum::Null => Cow::Borrowed(if self.kind == 'L' { "NULL" } else { "" }),
+            _ if self.kind == 'I' => Cow::Owned(quote_identifier(&text_form::text(value))),
+            _ if self.kind == 'L' => Cow::Owned(quote(&text_form::text(value))),
             _ => text_form::text(value),
         };
         let padding = " ".repeat(self.width.saturating_sub(text.chars().count()));

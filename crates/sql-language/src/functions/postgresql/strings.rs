@@ -119,7 +119,7 @@ fn register_arrays(functions: &mut FunctionRegistry) {
             if a[..2].iter().any(Datum::is_null) {
                 return Ok(Datum::Null);
             }
-            let leaves = super::arrays::leaves(array_arg(a, 0));
+            let leaves = crate::datum::leaves(array_arg(a, 0));
             let null = a.get(2).unwrap_or(&Datum::Null);
             let values = leaves.into_iter().map(|leaf| if leaf.is_null() { null } else { leaf });
             let texts: Vec<_> =

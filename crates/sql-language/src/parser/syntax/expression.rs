@@ -225,6 +225,29 @@ pub struct WindowFrame {
     pub unit: FrameUnit,
     pub start: FrameBound,
     pub end: FrameBound,
+    pub exclusion: Option<FrameExclusion>,
+}
+
+/// The rows that `EXCLUDE` removes from a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameExclusion {
+    CurrentRow,
+    /// The current row and its peers.
+    Group,
+    /// Only the peers.
+    Ties,
+}
+
+impl FrameExclusion {
+    pub(crate) const ALL: [Self; 3] = [Self::CurrentRow, Self::Group, Self::Ties];
+
+    pub(crate) fn keywords(self) -> &'static [&'static str] {
+        match self {
+            Self::CurrentRow => &["EXCLUDE", "CURRENT", "ROW"],
+            Self::Group => &["EXCLUDE", "GROUP"],
+            Self::Ties => &["EXCLUDE", "TIES"],
+        }
+    }
 }
 
 /// The unit of the distances in a frame.
@@ -256,8 +279,12 @@ pub enum FrameDistance {
 
 impl WindowFrame {
     /// The frame of a call that has none.
-    pub const DEFAULT: Self =
-        Self { unit: FrameUnit::Range, start: FrameBound::Unbounded, end: FrameBound::CurrentRow };
+    pub const DEFAULT: Self = Self {
+        unit: FrameUnit::Range,
+        start: FrameBound::Unbounded,
+        end: FrameBound::CurrentRow,
+        exclusion: None,
+    };
 
     /// Returns the frame if a continuous query can compute it.
     pub fn as_running(self) -> Option<Frame> {
@@ -272,7 +299,7 @@ impl WindowFrame {
             }
             _ => return None,
         };
-        (self.end == FrameBound::CurrentRow).then_some(frame)
+        (self.end == FrameBound::CurrentRow && self.exclusion.is_none()).then_some(frame)
     }
 }
 

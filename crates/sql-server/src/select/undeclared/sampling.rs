@@ -2,6 +2,7 @@
 //!
 //! The head of a partition is its first values, and the tail is its last offsets. A sample that
 //! runs out of time is still usable, because a query reports the fields that its sample lacked.
+//! If a query names such a field, the records between the two ends are searched for it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,11 +36,17 @@ static PERMITS: Semaphore = Semaphore::const_new(8);
 /// The records that the sample still needs from a partition.
 struct Remainder {
     head_values: usize,
+    /// Each field to search for, in quotes, and the number of its records that are still needed.
+    searched: Vec<(String, usize)>,
     tail_start: i64,
     end: i64,
 }
 
-pub(super) async fn read_sample(config: ConsumerConfig, topic: &str) -> Result<Sample, ApiError> {
+pub(super) async fn read_sample(
+    config: ConsumerConfig,
+    topic: &str,
+    fields: &[String],
+) -> Result<Sample, ApiError> {
     let _permit = PERMITS.acquire().await.expect("the semaphore is never closed");
     let mut consumer = Consumer::new(ConsumerConfig {
         isolation: IsolationLevel::ReadCommitted,
@@ -51,7 +58,9 @@ pub(super) async fn read_sample(config: ConsumerConfig, topic: &str) -> Result<S
         ..config
     })?;
     let mut sample = Sample::default();
-    let cause = match tokio::time::timeout(TIMEOUT, read(&mut consumer, topic, &mut sample)).await {
+    let cause = match tokio::time::timeout(TIMEOUT, read(&mut consumer, topic, fields, &mut sample))
+        .await
+    {
         Ok(Ok(())) => return Ok(sample),
         Err(_) if !sample.is_empty() => return Ok(sample),
         Ok(Err(error)) => error.to_string(),
@@ -63,9 +72,14 @@ pub(super) async fn read_sample(config: ConsumerConfig, topic: &str) -> Result<S
     Err(ApiError::new(SERVER_ERROR, format!("Cannot sample topic '{topic}': {cause}")))
 }
 
-async fn read(consumer: &mut Consumer, topic: &str, sample: &mut Sample) -> Result<(), Error> {
+async fn read(
+    consumer: &mut Consumer,
+    topic: &str,
+    fields: &[String],
+    sample: &mut Sample,
+) -> Result<(), Error> {
     let head_deadline = Instant::now() + HEAD_TIMEOUT;
-    let mut remainders = assign(consumer, topic).await?;
+    let mut remainders = assign(consumer, topic, fields).await?;
     while !remainders.is_empty() {
         let records = consumer.poll(WAIT).await?;
         tokio::task::block_in_place(|| {
@@ -84,7 +98,8 @@ async fn read(consumer: &mut Consumer, topic: &str, sample: &mut Sample) -> Resu
                 // Seeking discards the records that were fetched beyond the end.
                 consumer.seek(partition, remainder.end)?;
                 finished.push(partition.clone());
-            } else if position < remainder.tail_start && (skips_heads || remainder.head_values == 0)
+            } else if position < remainder.tail_start
+                && (skips_heads || remainder.head_values == 0 && remainder.searched.is_empty())
             {
                 consumer.seek(partition, remainder.tail_start)?;
             }
@@ -101,6 +116,7 @@ async fn read(consumer: &mut Consumer, topic: &str, sample: &mut Sample) -> Resu
 async fn assign(
     consumer: &mut Consumer,
     topic: &str,
+    fields: &[String],
 ) -> Result<BTreeMap<TopicPartition, Remainder>, Error> {
     let partitions = partitions_of(consumer.cluster(), topic).await?;
     let ends = BTreeMap::from_iter(consumer.end_offsets(&partitions).await?);
@@ -112,7 +128,9 @@ async fn assign(
     for (partition, start) in starts {
         consumer.seek(&partition, start)?;
         let end = ends[&partition];
-        let remainder = Remainder { head_values: HEAD_VALUES, tail_start: end - TAIL_OFFSETS, end };
+        let searched = fields.iter().map(|field| (format!("\"{field}\""), HEAD_VALUES)).collect();
+        let remainder =
+            Remainder { head_values: HEAD_VALUES, searched, tail_start: end - TAIL_OFFSETS, end };
         remainders.insert(partition, remainder);
     }
     Ok(remainders)
@@ -125,7 +143,17 @@ impl Remainder {
             return record.offset < self.end;
         }
         if self.head_values == 0 {
-            return false;
+            let value = record.value.as_deref().unwrap_or_default();
+            let is_named = |name: &str| {
+                value.windows(name.len()).any(|text| text.eq_ignore_ascii_case(name.as_bytes()))
+            };
+            let Some((_, needed)) = self.searched.iter_mut().find(|(name, _)| is_named(name))
+            else {
+                return false;
+            };
+            *needed -= 1;
+            self.searched.retain(|(_, needed)| *needed > 0);
+            return true;
         }
         self.head_values -= usize::from(record.value.is_some());
         true

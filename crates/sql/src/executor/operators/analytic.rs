@@ -59,7 +59,7 @@ impl Operator for AnalyticCalls {
             column: *column,
             is_descending: false,
             has_highest_nulls: false,
-            collation: Collation::CodePoint,
+            collation: Collation::Postgresql,
         };
         let partition_order: Vec<_> = analytic.partition.iter().map(ascending).collect();
         let partition_keys = SortKeys::new(&batch, &partition_order);
@@ -138,6 +138,17 @@ impl Layout {
         let frames = || (0..count).map(|position| partition.frame(&call.frame, position));
         let number = |number: usize| Datum::Bigint(number as i64);
         let result: &dyn Fn(usize) -> Datum = match &call.function {
+            AnalyticFunction::Aggregate(aggregate) if call.frame.exclusion.is_some() => {
+                let frames = (0..count).map(|position| partition.parts(&call.frame, position));
+                return sliding::aggregate_parts(
+                    aggregate,
+                    &self.input,
+                    kind,
+                    partition,
+                    frames,
+                    output,
+                );
+            }
             AnalyticFunction::Aggregate(call) => {
                 return sliding::aggregate(call, &self.input, kind, partition, frames(), output);
             }
@@ -162,7 +173,8 @@ impl Layout {
                 }
             },
             AnalyticFunction::Value { value, position: wanted } => &|position| {
-                let mut frame = partition.frame(&call.frame, position);
+                let [first, second, third] = partition.parts(&call.frame, position);
+                let mut frame = first.chain(second).chain(third);
                 let other =
                     wanted.map_or(frame.clone().next_back(), |wanted| frame.nth(wanted - 1));
                 other.map_or(Datum::Null, |other| value_at(*value, other))

@@ -150,9 +150,23 @@ impl Binder<'_> {
         for part in call.expressions() {
             check_scalar(part, "another aggregate function")?;
         }
-        let reads_outer =
-            call.expressions().any(|value| value.any(&|part| matches!(part, Expr::Outer(_))));
-        if reads_outer && columns_of(call.expressions()).is_empty() {
+        let any = |test: &dyn Fn(&Expr) -> bool| call.expressions().any(|value| value.any(test));
+        let subquery = |part: &Expr| match part {
+            Expr::Subquery(subquery) => {
+                subquery.bound.as_ref().map(|(index, _)| &self.subqueries[*index])
+            }
+            _ => None,
+        };
+        let reads_own = any(&|part| {
+            matches!(part, Expr::Resolved(_))
+                || subquery(part).is_some_and(|inner| !inner.outer.is_empty())
+        });
+        let reads_outer = any(&|part| {
+            matches!(part, Expr::Outer(_))
+                || subquery(part)
+                    .is_some_and(|inner| !self.graph.outer_columns(inner.relation).is_empty())
+        });
+        if reads_outer && !reads_own {
             let construct = "An aggregate of only the outer query's columns in a subquery";
             return unsupported(call.location, construct, "Compute it in the outer query.");
         }

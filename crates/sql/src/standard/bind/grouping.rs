@@ -12,10 +12,10 @@ use crate::error::Result;
 use crate::parser::Grouping;
 use crate::parser::syntax::{AggregateExpr, Expr, Location, Query, SourceKind};
 use crate::stack::ensure_stack;
-use crate::standard::error_at;
 use crate::standard::expressions::{integer, is_same, replace_columns};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::source_key;
+use crate::standard::{error_at, unsupported};
 
 /// The function that tells which of its arguments a row's grouping set lacks.
 pub(super) const GROUPING: &str = "GROUPING";
@@ -44,6 +44,9 @@ impl Binder<'_> {
         let mut expressions = Vec::new();
         let elements = query.group_by.as_deref().unwrap_or_default();
         let sets = self.combined_sets(Grouping::List, elements, scope, &mut expressions)?;
+        if sets.len() > 1 {
+            check_distinct_items(elements, scope)?;
+        }
         Ok(Groups { expressions, sets })
     }
 
@@ -198,6 +201,29 @@ impl Binder<'_> {
         }
         self.graph.add(Step::Union(outputs), branches, location)
     }
+}
+
+/// Rejects grouping sets that name one expression by two aliases. PostgreSQL groups them separately.
+fn check_distinct_items(elements: &[Expr], scope: Scope<'_>) -> Result<()> {
+    let mut named = BTreeSet::new();
+    for element in elements {
+        element.visit(&mut |part| {
+            if let Expr::Column(None, name, location) = part
+                && let Ok(None) = scope.field(None, name, *location)
+            {
+                named.extend(scope.item(part).ok().flatten());
+            }
+        });
+    }
+    let expression = |index: &usize| &scope.items[*index].expression;
+    if named
+        .iter()
+        .any(|item| named.range(..item).any(|other| is_same(expression(item), expression(other))))
+    {
+        let construct = "A grouping set with two aliases of one expression";
+        return unsupported(scope.location, construct, "Select them in a subquery.");
+    }
+    Ok(())
 }
 
 /// Returns the union of each left set with each right set.

@@ -71,11 +71,11 @@ fn ordered_window(over: &Over, order: &[OrderItem]) -> Option<Expr> {
     }
     let frame = match over.frame {
         _ if POSITIONAL_FUNCTIONS.contains(&name) => over.frame,
-        Some(WindowFrame { unit: FrameUnit::Rows, .. }) => over.frame,
+        Some(WindowFrame { unit: FrameUnit::Rows, exclusion: None, .. }) => over.frame,
         // Without an order, the default frame is the whole partition.
         None if ORDERED_AGGREGATES.contains(&name) || VALUE_FUNCTIONS.contains(&name) => {
             let bound = FrameBound::Unbounded;
-            Some(WindowFrame { unit: FrameUnit::Rows, start: bound, end: bound })
+            Some(WindowFrame { unit: FrameUnit::Rows, start: bound, end: bound, exclusion: None })
         }
         _ => return None,
     };

@@ -251,7 +251,7 @@ impl Binder<'_> {
             }
         };
         let sides = [left.tree, right.tree];
-        if kind == JoinType::Inner && lateral.is_empty() {
+        if kind == JoinType::Inner && lateral.is_empty() && merged.is_empty() {
             return Ok(Named { tree: JoinTree::inner(sides, terms), fields });
         }
         let columns =
@@ -281,10 +281,23 @@ impl Binder<'_> {
             let equality = Expr::compare(Comparison::Equal, values[0].clone(), values[1].clone());
             self.check_condition(&equality, "USING", location)?;
             terms.push(equality);
+            let coalesced = Expr::call("COALESCE", values);
+            let common = self
+                .graph
+                .type_of(&coalesced)
+                .ok()
+                .flatten()
+                .filter(|_| self.graph.is_postgresql());
+            let is_common =
+                |column: ColumnId| common.as_ref() == Some(&self.graph.columns[column].kind);
+            let mut converted = |binder: &mut Self, column| {
+                binder.column_for(binder.convert(Expr::Resolved(column), common.as_ref())?, merged)
+            };
             let column = match join.kind {
-                JoinType::Inner | JoinType::Left => left,
-                JoinType::Right => right,
-                JoinType::Full => self.column_for(Expr::call("COALESCE", values), merged)?,
+                JoinType::Inner if is_common(right) && !is_common(left) => right,
+                JoinType::Inner | JoinType::Left => converted(self, left)?,
+                JoinType::Right => converted(self, right)?,
+                JoinType::Full => self.column_for(coalesced, merged)?,
             };
             let name = if self.graph.is_postgresql() { spelling } else { name.clone() };
             shared.push(Field { name, column, ..Field::default() });

@@ -72,15 +72,14 @@ impl Selection {
 }
 
 pub(super) fn bind<'p>(query: &Query, graph: Graph<'p>) -> Result<(Graph<'p>, Selection)> {
-    let mut binder = Binder {
-        graph,
-        named: Vec::new(),
-        outer_fields: Vec::new(),
-        subqueries: Vec::new(),
-        copied_terms: 0,
-    };
+    let mut binder = Binder::new(graph);
     let selection = binder.query(query, Level::Outermost)?;
     Ok((binder.graph, selection))
+}
+
+pub(super) fn missing_column(query: &Query, graph: Graph<'_>) -> Option<String> {
+    let mut binder = Binder::new(graph);
+    binder.query(query, Level::Outermost).err().and(binder.missing_column)
 }
 
 /// Where a query occurs in its statement.
@@ -102,6 +101,15 @@ struct Binder<'p> {
     subqueries: Vec<BoundSubquery>,
     /// The total size of the expressions that aliases, positions and `->*` have expanded to.
     copied_terms: usize,
+    /// The name that could not be resolved.
+    missing_column: Option<String>,
+}
+
+impl<'p> Binder<'p> {
+    fn new(graph: Graph<'p>) -> Self {
+        let (named, outer_fields, subqueries) = Default::default();
+        Self { graph, named, outer_fields, subqueries, copied_terms: 0, missing_column: None }
+    }
 }
 
 /// Columns to compute from one relation.

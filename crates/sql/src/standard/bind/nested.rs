@@ -26,11 +26,11 @@ use crate::types::SqlType;
 /// A subquery whose names are resolved.
 #[derive(Clone)]
 pub(super) struct BoundSubquery {
-    relation: RelationId,
+    pub relation: RelationId,
     /// The first selected column.
     column: ColumnId,
     /// The columns of the directly enclosing query that the subquery reads.
-    outer: BTreeSet<ColumnId>,
+    pub outer: BTreeSet<ColumnId>,
     /// The subquery's value, once it has been attached. An alias can use it again.
     value: Option<Expr>,
     /// The condition for the outer rows that have that value, unless all do.

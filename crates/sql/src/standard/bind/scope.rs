@@ -225,6 +225,15 @@ impl Binder<'_> {
                 {
                     return Ok(Some(Expr::call("CURRENT_USER", [])));
                 }
+                // A query of an earlier release can read a view whose names are in lowercase.
+                let folded = Location { is_folded: true, ..*location };
+                if !self.graph.is_postgresql()
+                    && !name.contains(char::is_lowercase)
+                    && let Some(field) = scope.field(source.as_deref(), name, folded)?
+                {
+                    return Ok(Some(Expr::Resolved(field.column)));
+                }
+                self.missing_column = Some(name.clone());
                 Err(scope.unresolved(source.as_deref(), name, *location))
             }
             Expr::Call(name, arguments) if functions.is_aggregate(name) || name == GROUPING => {

@@ -223,7 +223,7 @@ impl Call {
     /// of a type with spellings have separate entries.
     pub fn sorted_order(&self, kind: &SqlType) -> (Collation, bool) {
         match self.rules {
-            Rules::Postgresql => (Collation::CodePoint, kind.has_spellings()),
+            Rules::Postgresql => (Collation::Postgresql, kind.has_spellings()),
             _ => (Collation::Utf16, false),
         }
     }

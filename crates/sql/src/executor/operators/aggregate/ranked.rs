@@ -40,7 +40,7 @@ impl RankedValues<'_> {
     /// Counts a value that is not null.
     pub fn add(mut self, value: &Datum, weight: i64) -> Result<()> {
         let mut key = Vec::new();
-        write_sort_value(value, self.ranking.is_descending, Collation::CodePoint, &mut key);
+        write_sort_value(value, self.ranking.is_descending, Collation::Postgresql, &mut key);
         let mut encoded = Vec::new();
         stored::write(value, &mut encoded);
         if self.ranking.measure == Measure::Mode {

@@ -7,7 +7,7 @@ use ottla_java::decimal::Decimal;
 use crate::batch::{Batch, SortKey};
 use crate::datum::Datum;
 use crate::interval::Interval;
-use crate::parser::syntax::{FrameBound, FrameDistance, FrameUnit, WindowFrame};
+use crate::parser::syntax::{FrameBound, FrameDistance, FrameExclusion, FrameUnit, WindowFrame};
 use crate::time::DAY;
 
 /// The sorted rows of a partition. A *position* is an index into `rows`, and a *group* is a run of
@@ -55,6 +55,20 @@ impl<'a> Partition<'a> {
     pub fn frame(&self, frame: &WindowFrame, position: usize) -> Range<usize> {
         let start = self.bound(frame.unit, frame.start, position, false);
         start..self.bound(frame.unit, frame.end, position, true).max(start)
+    }
+
+    /// Returns the parts of a row's frame that `EXCLUDE` leaves, in order.
+    pub fn parts(&self, frame: &WindowFrame, position: usize) -> [Range<usize>; 3] {
+        let Range { start, end } = self.frame(frame, position);
+        let own = position..position + 1;
+        let (excluded, kept) = match frame.exclusion {
+            None => (end..end, 0..0),
+            Some(FrameExclusion::CurrentRow) => (own, 0..0),
+            Some(FrameExclusion::Group) => (self.peers(position), 0..0),
+            Some(FrameExclusion::Ties) => (self.peers(position), own),
+        };
+        [start..excluded.start, kept, excluded.end..end]
+            .map(|part| part.start.clamp(start, end)..part.end.clamp(start, end))
     }
 
     /// Returns the first position of a frame, or the one after its last if `is_end` is true.

@@ -13,6 +13,7 @@ use crate::executor::operator::Context;
 use crate::executor::operators::aggregate::accumulator::{Accumulator, Assignment};
 use crate::executor::operators::aggregate::kernels::Update;
 use crate::executor::operators::aggregate::layout::{Call, CallInput, Function};
+use crate::parser::syntax::SourceKind;
 use crate::rules::Collation;
 use crate::standard::plan::{AggregateCall, Node};
 use crate::types::SqlType;
@@ -53,6 +54,32 @@ pub(super) fn aggregate(
             result = Some(state.accumulator.result(0));
         }
         match result.clone().expect("the first frame has been computed") {
+            Ok(value) => output.push(value)?,
+            Err(message) => output.fail(&message)?,
+        }
+    }
+    Ok(())
+}
+
+/// Like [`aggregate`], for frames with gaps. Each is computed from all of its rows.
+pub(super) fn aggregate_parts(
+    call: &AggregateCall,
+    input: &Node,
+    kind: &SqlType,
+    partition: &Partition<'_>,
+    frames: impl Iterator<Item = [Range<usize>; 3]>,
+    output: &mut Results<'_>,
+) -> Result<()> {
+    // No row is retracted.
+    let call = Call::new(call, &Node { kind: SourceKind::Stream, ..input.clone() });
+    let accumulator = call.accumulator(kind, usize::MAX);
+    let mut state =
+        FrameState { accumulator, call: &call, partition, distinct: ByteMap::default() };
+    for parts in frames {
+        state.accumulator.reset(0);
+        state.distinct = ByteMap::default();
+        parts.into_iter().for_each(|part| state.add(part, 1, output.context));
+        match state.accumulator.result(0) {
             Ok(value) => output.push(value)?,
             Err(message) => output.fail(&message)?,
         }
@@ -117,7 +144,7 @@ fn extremes(
             }
             let value = column.get(row);
             let is_beaten = |(_, other): &mut (usize, Datum)| {
-                Collation::CodePoint.compare(&value, other).is_gt() == is_max
+                Collation::Postgresql.compare(&value, other).is_gt() == is_max
             };
             while candidates.pop_back_if(is_beaten).is_some() {}
             candidates.push_back((position, value));
