@@ -25,4 +25,4 @@ pub use field::field;
 pub(crate) use output::write_clock;
 pub use output::{json_text, text};
 pub use record::{client_text, has_offset, read_record_text, record_text};
-pub use zone::{ZONE_SETTING, Zone, session_zone, setting_text};
+pub use zone::{ZONE_SETTING, Zone, session_zone, setting_text, zone_name};

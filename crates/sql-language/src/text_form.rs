@@ -1,7 +1,8 @@
 //! PostgreSQL's text forms of values, which casts and PostgreSQL's protocol share.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
+use std::fmt::{LowerExp, Write as _};
+use std::str::FromStr;
 
 use ottla_java::decimal::Decimal;
 
@@ -219,6 +220,13 @@ fn floating(number: f64, scientific: &str, digits: i32) -> String {
         Some((mantissa, exponent)) if !(-4..digits).contains(&exponent) => {
             format!("{mantissa}e{exponent:+03}")
         }
+        // Formatting the number again could choose other last digits.
+        Some((mantissa, _))
+            if mantissa.len() > 16
+                && let Some(exact) = Decimal::parse(scientific) =>
+        {
+            exact.plain()
+        }
         _ => scientific.parse().unwrap_or(number).to_string(),
     }
 }
@@ -232,7 +240,7 @@ fn shortest_real(number: f32) -> String {
                 .iter()
                 .all(|next| text.parse() != Ok(halfway(*next)))
     };
-    let shortest = format!("{number:e}");
+    let shortest = nearest_digits(number, 7);
     let longer = (0..9).map(|digits| format!("{number:.digits$e}"));
     let found = [shortest.clone()].into_iter().chain(longer).find(is_inside);
     found.filter(|_| number.is_normal()).unwrap_or(shortest)
@@ -240,7 +248,7 @@ fn shortest_real(number: f32) -> String {
 
 /// Returns the scientific notation. Unlike Rust's, it is never halfway to the next double.
 fn shortest_digits(number: f64) -> String {
-    let shortest = format!("{number:e}");
+    let shortest = nearest_digits(number, 16);
     // Halfway between two smaller doubles lies a number with more than 17 digits.
     if !number.is_finite() || number.abs() < 9e15 {
         return shortest;
@@ -256,6 +264,16 @@ fn shortest_digits(number: f64) -> String {
     };
     let longer = (0..17).map(|digits| format!("{number:.digits$e}"));
     [shortest].into_iter().chain(longer).find(is_inside).expect("17 digits identify a double")
+}
+
+/// Returns the fewest digits that identify a number. Of two equally near ones, PostgreSQL has the
+/// even one. Such a tie needs at least `tie_digits`.
+fn nearest_digits<N: LowerExp + FromStr + PartialEq>(number: N, tie_digits: usize) -> String {
+    let shortest = format!("{number:e}");
+    let digits =
+        shortest.bytes().take_while(|byte| *byte != b'e').filter(u8::is_ascii_digit).count();
+    let rounded = (digits >= tie_digits).then(|| format!("{number:.*e}", digits - 1));
+    rounded.filter(|text| text.parse().ok().as_ref() == Some(&number)).unwrap_or(shortest)
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {

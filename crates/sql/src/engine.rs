@@ -316,15 +316,18 @@ impl Engine {
                 self.insert_select(target, *location, properties, query)
             }
             Statement::InsertValues { target, columns, rows } => {
+                let now_ms = (self.function_context.now)();
                 let records = rows.iter().map(|values| {
-                    self.build_insert_record(target, columns, values, &self.settings)
+                    self.build_insert_record(target, columns, values, &self.settings, now_ms)
                 });
                 records.collect::<Result<_>>().map(StatementOutcome::Insert)
             }
             Statement::Drop { kind, name, if_exists, deletes_topic } => {
                 self.drop(*kind, name, *if_exists, *deletes_topic)
             }
-            Statement::Alter { kind, name, columns } => self.alter(*kind, name, columns),
+            Statement::Alter { kind, name, columns, limits } => {
+                self.alter(*kind, name, columns, limits)
+            }
             Statement::CreateType { name, if_not_exists, kind } => {
                 if self.catalog.types.contains_key(name) && !if_not_exists {
                     refuse!(

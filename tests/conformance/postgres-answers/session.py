@@ -9,6 +9,12 @@ from report import Report
 from servers import Answer, Subject, execute
 
 WRONG = {Outcome.DIFFERENT, Outcome.MISSED_ERROR, Outcome.CRASHED}
+# The regression queries whose answers differ for a reason that no general rule detects.
+ALLOWED = {
+    "case:21": "PostgreSQL evaluates a constant in a branch that no row takes",
+    "window:125": "two rows tie in the order of a window",
+    "window:278": "two rows tie in the order of a window",
+}
 
 
 @dataclass
@@ -59,6 +65,8 @@ class Session:
             outcome, reason = Outcome.DIFFERENT, "a data error instead of a value"
         if not has_zone and outcome in (Outcome.DIFFERENT, Outcome.MISSED_ERROR) and reason not in ("names", "types"):
             outcome, reason = Outcome.REFUSED, "the answer differs after a refused time zone"
+        if outcome in WRONG and (allowed := ALLOWED.get(place.split()[0])):
+            outcome, reason = Outcome.UNDETERMINED, allowed
         self.report.counts[outcome] += 1
         if outcome == Outcome.EQUAL and not expected.state and all(value in (None, "0") for row in expected.rows for value in row):
             self.report.counts["empty"] += 1

@@ -45,6 +45,11 @@ pub fn session_zone(settings: &BTreeMap<String, String>) -> Result<Zone, String>
     settings.get(ZONE_SETTING).map_or(Ok(Zone::UTC), |value| Zone::from_setting(value))
 }
 
+/// Returns the name of a session's time zone.
+pub fn zone_name(settings: &BTreeMap<String, String>) -> &str {
+    settings.get(ZONE_SETTING).map_or(UTC_NAME, String::as_str)
+}
+
 /// Checks a value of `SET TIME ZONE`, and returns it as `SHOW timezone` prints it.
 pub fn setting_text(value: &str) -> Result<String, String> {
     let invalid = || format!("invalid value for parameter \"TimeZone\": \"{value}\"");

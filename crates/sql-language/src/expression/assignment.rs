@@ -52,7 +52,7 @@ impl Compiler<'_> {
             return column;
         }
         let target = kind.clone();
-        self.strict_call(kind.clone(), vec![column], move |values| {
+        let converted = self.strict_call(kind.clone(), vec![column], move |values| {
             let converted = convert_by(&values[0], &target, Rules::Postgresql)?;
             if is_key && convert_by(&converted, &own, Rules::Postgresql)? != values[0] {
                 return Err(format!(
@@ -61,7 +61,8 @@ impl Compiler<'_> {
                 ));
             }
             Ok(converted)
-        })
+        });
+        TypedExpr { used_columns: [index].into(), ..converted }
     }
 }
 

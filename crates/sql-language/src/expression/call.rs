@@ -94,6 +94,13 @@ impl Compiler<'_> {
             function.body = Arc::new(move |arguments| body(arguments, &zone));
         }
         let convert = |(argument, kind): (TypedExpr, _)| match kind {
+            // ksqlDB's functions compute in UTC, so a local time must not move.
+            Some(SqlType::Timestamp)
+                if is_postgresql
+                    && matches!(argument.kind, Some(SqlType::Date | SqlType::LocalTimestamp)) =>
+            {
+                Ok(self.fallible(argument.cast_to(SqlType::Timestamp, self.rules), false))
+            }
             Some(kind) if argument.kind.is_some() => self.convert(argument, kind),
             _ => Ok(argument),
         };

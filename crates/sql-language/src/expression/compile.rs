@@ -2,15 +2,18 @@
 
 use std::sync::Arc;
 
+use super::MISSING_FIELD;
 use super::coerce::decimal_type;
 use super::conditions::{connective, not};
 use super::{Call, Compiler, Form, TypedExpr, cast};
+use crate::datetime::Zone;
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
 use crate::names;
 use crate::parser::Names;
 use crate::parser::syntax::Expr;
+use crate::parser::syntax::IN_ZONE;
 use crate::rules::Rules;
 use crate::types::SqlType;
 
@@ -68,6 +71,16 @@ impl Compiler<'_> {
         match expression {
             Expr::Placeholder(placeholder) => {
                 Ok(TypedExpr::literal(placeholder.kind().cloned(), Datum::Null))
+            }
+            Expr::Call(name, arguments)
+                if name == IN_ZONE
+                    && let [value, Expr::Literal(Datum::String(zone))] = &arguments[..] =>
+            {
+                let zone = Zone::from_setting(zone).map_err(crate::row_error::operation_error)?;
+                let outer = self.view_zone.replace(zone);
+                let typed = self.compile_expression(value);
+                self.view_zone = outer;
+                typed
             }
             Expr::Cast(_, kind) if let Some(value) = expression.as_typed_constant() => {
                 Ok(TypedExpr::literal(Some(kind.clone()), value.clone()))
@@ -201,7 +214,7 @@ impl Compiler<'_> {
                 .map(|suggestion| format!(" Did you mean {suggestion}?"));
             refuse!(
                 UndefinedColumn,
-                "Could not find field '{name}' in '{inner}'.{}",
+                "{MISSING_FIELD} '{name}' in '{inner}'.{}",
                 hint.unwrap_or_default()
             );
         };

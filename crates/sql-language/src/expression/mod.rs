@@ -43,6 +43,9 @@ pub use memory::failing_if_too_large;
 pub use scope::{RecordLocation, RecordLocator, RowRef, Scope, UNKNOWN};
 pub use supervisor::{Supervisor, reserve_values};
 
+/// Precedes the name of a field that a struct lacks, in an error.
+pub const MISSING_FIELD: &str = "Could not find field";
+
 /// An expression as a function of a row.
 pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;
 
@@ -198,6 +201,8 @@ pub struct Compiler<'c> {
     items: BTreeMap<*const Expr, TypedExpr>,
     /// Variables of the enclosing lambdas.
     variables: Vec<(String, Option<SqlType>)>,
+    /// Replaces the session's time zone inside a view's expression.
+    view_zone: Option<Zone>,
     /// Nesting depth of the current expression.
     depth: usize,
     /// The columns that the current expression has read so far.
@@ -221,6 +226,7 @@ impl<'c> Compiler<'c> {
             record_times: Vec::new(),
             items: BTreeMap::new(),
             variables: Vec::new(),
+            view_zone: None,
             depth: 0,
             used_columns: BTreeSet::new(),
         }
@@ -289,7 +295,7 @@ impl<'c> Compiler<'c> {
         let has_time = value.has_microseconds()
             || kind.any(&SqlType::is_temporal)
             || matches!(value, Datum::Array(_));
-        let zone = if has_time { datetime::session_zone(self.settings)? } else { Zone::UTC };
+        let zone = if has_time { self.zone().map_err(|error| error.message)? } else { Zone::UTC };
         let now_us = self.statement_time.map(|now_ms| now_ms.saturating_mul(1000));
         datetime::convert(value, kind, &zone, now_us)
             .unwrap_or_else(|| cast::convert_in(value, kind, self.rules, &zone))
@@ -298,6 +304,7 @@ impl<'c> Compiler<'c> {
     /// Returns the session's time zone, which only PostgreSQL's language has.
     fn zone(&self) -> Result<Zone> {
         match self.rules {
+            Rules::Postgresql if let Some(zone) = &self.view_zone => Ok(zone.clone()),
             Rules::Postgresql => datetime::session_zone(self.settings).map_err(operation_error),
             _ => Ok(Zone::UTC),
         }

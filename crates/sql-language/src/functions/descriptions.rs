@@ -156,7 +156,7 @@ const DESCRIPTIONS: [(&str, &str); 286] = [
     ("FLOOR", "The largest integer less than or equal to the argument."),
     (
         "FORMAT",
-        "Replaces each %s in a template with an argument, and each %L with a quoted argument. Not in ksqlDB statements.",
+        "Replaces each %s in a template with an argument, each %L with a quoted argument, and each %I with a quoted name. Not in ksqlDB statements.",
     ),
     ("FORMAT_DATE", "Formats a date with a Java DateTimeFormatter pattern."),
     ("FORMAT_TIME", "Formats a time with a Java DateTimeFormatter pattern."),

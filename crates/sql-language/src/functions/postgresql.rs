@@ -16,6 +16,7 @@ mod strings;
 mod time;
 
 use super::{FunctionContext, FunctionRegistry};
+use crate::datum::Datum;
 use crate::rules::Rules;
 pub use checks::{check_constant, fixed_type, growth};
 pub use json::{set_columns, to_jsonb};
@@ -52,6 +53,10 @@ pub(super) fn register(
     strings::register(functions);
     regex::register(functions);
     time::register(functions, function_context);
+    functions.add_lenient("NULLIF", "T, T", "T", |a| {
+        let are_zeros = a.iter().all(|value| value.is_floating() && value.as_f64() == Some(0.0));
+        Ok(if a[0] == a[1] || are_zeros { Datum::Null } else { a[0].clone() })
+    });
     let random_uuid = shared.resolve("UUID", &[], Rules::Ksqldb).expect("ksqlDB has UUID()").body;
     functions.add_strict("GEN_RANDOM_UUID", "", "UUID", move |arguments| random_uuid(arguments));
     for (alias, name) in ALIASES {

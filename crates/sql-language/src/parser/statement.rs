@@ -290,6 +290,10 @@ impl Parser<'_> {
             })?;
             parser.expect_symbol(")").map(|()| values)
         })?;
+        if !self.is_ksqldb && rows.iter().any(|row| row.len() != rows[0].len()) {
+            let message = "Syntax Error\nAll rows of VALUES must have the same length.";
+            return Err(self.error_at(self.peek().location, message));
+        }
         Ok(Statement::InsertValues { target, columns, rows })
     }
 
@@ -332,12 +336,15 @@ impl Parser<'_> {
         let kind = self.source_kind()?;
         let name = self.relation()?;
         self.is_ksqldb = !self.is_postgresql_table(&name);
+        let mut limits = Vec::new();
         let columns = self.list(|parser| {
             parser.expect_keyword("ADD")?;
             parser.eat_keyword("COLUMN");
-            Ok((parser.identifier()?, parser.sql_type()?))
+            let name = parser.identifier()?;
+            limits.push(parser.type_limit());
+            Ok((name, parser.sql_type()?))
         })?;
-        Ok(Statement::Alter { kind, name, columns })
+        Ok(Statement::Alter { kind, name, columns, limits })
     }
 
     fn assert(&mut self) -> Result<Statement> {

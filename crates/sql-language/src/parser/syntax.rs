@@ -24,6 +24,8 @@ pub const ANY_OF: &str = "any of";
 pub const TYPE_LIMIT: &str = "type limit";
 /// The function for the elements of all dimensions of an array.
 pub const ELEMENTS: &str = "elements of";
+/// The function that evaluates its first argument in the time zone that its second one names.
+pub const IN_ZONE: &str = "in zone";
 /// The function that stands for `DEFAULT` in `INSERT … VALUES`.
 pub const DEFAULT: &str = "DEFAULT";
 
@@ -473,6 +475,8 @@ pub enum Statement {
     },
     /// `ALTER STREAM | TABLE name ADD COLUMN …`
     Alter {
+        /// The length or the precision of each column, as in [`ColumnRule`].
+        limits: Vec<Option<u32>>,
         /// Stream or table.
         kind: SourceKind,
         name: String,

@@ -33,9 +33,10 @@ static VIEWS: LazyLock<Catalog> = LazyLock::new(|| {
             is_view: true,
         };
         let statement = parsed.text;
-        catalog
-            .plain_views
-            .insert(view.name, Arc::new(PlainView { definition, earlier: None, statement }));
+        catalog.plain_views.insert(
+            view.name,
+            Arc::new(PlainView { definition, earlier: None, zone: "UTC".to_owned(), statement }),
+        );
     }
     catalog
 });

@@ -71,12 +71,12 @@ CREATE VIEW `INFORMATION_SCHEMA.COLUMNS` AS
     c.number AS ordinal_position, NULL::TEXT AS column_default,
     CASE WHEN c.is_required THEN 'NO' ELSE 'YES' END AS is_nullable,
     CASE WHEN t.element = 0 THEN format_type(t.oid, -1) ELSE 'ARRAY' END AS data_type,
-    NULL::INT AS character_maximum_length,
-    CASE t.name WHEN 'int4' THEN 32 WHEN 'int8' THEN 64 WHEN 'float8' THEN 53
+    CASE WHEN t.name = 'bpchar' AND c.modifier > 0 THEN c.modifier - 4 END AS character_maximum_length,
+    CASE t.name WHEN 'int2' THEN 16 WHEN 'int4' THEN 32 WHEN 'int8' THEN 64 WHEN 'float4' THEN 24 WHEN 'float8' THEN 53
       WHEN 'numeric' THEN (c.modifier - 4) / 65536 END AS numeric_precision,
-    CASE WHEN t.name = 'numeric' THEN 10 WHEN t.name IN ('int4', 'int8', 'float8') THEN 2 END AS numeric_precision_radix,
-    CASE WHEN t.name = 'numeric' THEN (c.modifier - 4) % 65536 WHEN t.name IN ('int4', 'int8') THEN 0 END AS numeric_scale,
-    CASE WHEN t.name = 'date' THEN 0 WHEN t.name IN ('time', 'timestamp') THEN 3 END AS datetime_precision,
+    CASE WHEN t.name = 'numeric' THEN 10 WHEN t.name IN ('int2', 'int4', 'int8', 'float4', 'float8') THEN 2 END AS numeric_precision_radix,
+    CASE WHEN t.name = 'numeric' THEN (c.modifier - 4) % 65536 WHEN t.name IN ('int2', 'int4', 'int8') THEN 0 END AS numeric_scale,
+    CASE WHEN t.name = 'date' THEN 0 WHEN t.name IN ('time', 'timestamp', 'timestamptz', 'interval') THEN 6 END AS datetime_precision,
     NULL::TEXT AS collation_name, current_database() AS udt_catalog, 'pg_catalog' AS udt_schema, t.name AS udt_name,
     'NO' AS is_identity, 'NEVER' AS is_generated
   FROM ottla_catalog_relations r

@@ -323,7 +323,13 @@ fn record(
         values.push(expression(timestamp, None));
         columns.push(TIMESTAMP_COLUMN.to_owned());
     }
-    let record = engine.build_insert_record(target, &columns, &values, settings);
+    let record = engine.build_insert_record(
+        target,
+        &columns,
+        &values,
+        settings,
+        (engine.function_context.now)(),
+    );
     record.map_err(|error| bad_request(error.to_string()))
 }
 

@@ -133,9 +133,11 @@ pub(super) async fn run(
                 std::thread::sleep(TIMESTAMP_UNIT);
             }
             let text: Arc<str> = parsed.text.as_str().into();
+            let now_ms = (metastore.engine.function_context.now)();
             for values in rows {
-                let record =
-                    metastore.engine.build_insert_record(target, columns, values, &settings);
+                let record = metastore
+                    .engine
+                    .build_insert_record(target, columns, values, &settings, now_ms);
                 records.push((
                     record.map_err(|error| ApiError::from(error).in_statement(&parsed.text))?,
                     Arc::clone(&text),
@@ -183,8 +185,10 @@ pub(crate) async fn write_rows(
     let columns = columns.to_vec();
     let make = move || {
         let mut records = Vec::new();
+        let now_ms = (metastore.engine.function_context.now)();
         for values in &rows {
-            match metastore.engine.build_insert_record(&target, &columns, values, &settings) {
+            match metastore.engine.build_insert_record(&target, &columns, values, &settings, now_ms)
+            {
                 Ok(record) => records.push(record),
                 Err(error) => return (records, Some(error.into())),
             }

@@ -17,6 +17,8 @@ pub struct PlainView {
     pub definition: NamedQuery,
     /// The definition for the materialized views that release 0.4.0 has created.
     pub earlier: Option<NamedQuery>,
+    /// The time zone in which the view was created.
+    pub zone: String,
     /// The text of the statement that created the view.
     pub statement: String,
 }

@@ -456,6 +456,7 @@ impl Engine {
         kind: SourceKind,
         name: &str,
         added: &[(String, SqlType)],
+        limits: &[Option<u32>],
     ) -> Result<StatementOutcome> {
         self.check_not_view(name)?;
         let Some(source) = self.catalog.sources.get(name) else {
@@ -481,7 +482,7 @@ impl Engine {
             );
         }
         let mut changed = Source::clone(source);
-        for (column, kind) in added {
+        for ((column, kind), &limit) in added.iter().zip(limits) {
             if changed.columns.iter().any(|existing| existing.name == *column) {
                 refuse!(
                     DuplicateColumn,
@@ -489,7 +490,15 @@ impl Engine {
                 );
             }
             changed.columns.push(Column::value(column, kind.clone()));
-            changed.rules.iter_mut().for_each(|rules| rules.push(ColumnRule::default()));
+            changed
+                .rules
+                .iter_mut()
+                .for_each(|rules| rules.push(ColumnRule { limit, ..ColumnRule::default() }));
+        }
+        if !self.is_replay() {
+            let mut altered = self.clone();
+            altered.catalog.sources.insert(name.to_owned(), Arc::new(changed.clone()));
+            self.check_plain_views(&altered, &format!("alter {name}"), name)?;
         }
         self.evolve_value_schema(&changed)?;
         self.catalog.sources.insert(name.to_owned(), Arc::new(changed));

@@ -16,6 +16,7 @@ use crate::names::shown;
 use crate::parser::syntax::{ColumnRule, Constraint, CreateSource, DEFAULT, Expr, SourceKind};
 use crate::parser::{Relations as _, parse_expression};
 use crate::rules::Rules;
+use crate::text_form;
 use crate::types::{Column, SqlType};
 
 /// The key column of a table without a primary key. No column can have this name without quotes.
@@ -41,7 +42,8 @@ impl Engine {
         let topic = topic.expect("the parser names the topic");
         let mut keys = Vec::new();
         let mut values: Vec<Column> = Vec::new();
-        for (column, rule) in create.elements.iter().zip(rules) {
+        let mut rules = rules.to_vec();
+        for (column, rule) in create.elements.iter().zip(&mut rules) {
             if column.name == HIDDEN_KEY || values.iter().any(|other| other.name == column.name) {
                 refuse!(DuplicateColumn, "The table already has a column {}.", column.name);
             }
@@ -54,7 +56,14 @@ impl Engine {
             let column = Column::value(&column.name, column.kind.clone());
             let mut compiler = Compiler::new(&[], &self.functions, &self.settings);
             compiler.rules = Rules::Postgresql;
-            assigned(&mut compiler, &column, rule, None)?;
+            let default = assigned(&mut compiler, &column, rule, None)?;
+            // A literal has the time zone of this statement.
+            if let Some(text) =
+                rule.default.as_mut().filter(|_| column.kind.has_zone() && !default.is_null())
+                && !parse_expression(text)?.any(&|part| matches!(part, Expr::Call(..)))
+            {
+                *text = Expr::Literal(Datum::string(text_form::text(&default))).to_string();
+            }
             values.push(column);
         }
         if keys.is_empty() {
@@ -87,7 +96,7 @@ impl Engine {
             timestamp: None,
             watermark_delay_ms: None,
             view: None,
-            rules: Some(rules.to_vec()),
+            rules: Some(rules),
             has_exact_names: true,
             is_read_only: false,
             query: None,

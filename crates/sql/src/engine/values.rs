@@ -34,6 +34,7 @@ impl Engine {
     }
 
     /// Returns the record for `INSERT … VALUES`, using a session's settings. Has no side effects.
+    /// `now_ms` is the value of `NOW()`, which all rows of a statement share.
     ///
     /// # Errors
     /// Fails if the values cannot be inserted into the source.
@@ -43,6 +44,7 @@ impl Engine {
         columns: &[String],
         values: &[Expr],
         settings: &Settings,
+        now_ms: i64,
     ) -> Result<InsertedRecord> {
         let source = self.insert_target(name)?;
         let topic = &source.format.topic;
@@ -71,7 +73,7 @@ impl Engine {
         let mut compiler = Compiler::new(&[], &self.functions, settings);
         compiler.rules = language.rules();
         let mut timestamp = (self.function_context.now)();
-        compiler.statement_time = Some(timestamp);
+        compiler.statement_time = Some(now_ms);
         let failed =
             |error: Error| error.context(&format!("Failed to insert values into '{name}'. "));
         if let Some(time) = time {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use super::{Engine, PersistentQuery, StandardLayout, StatementOutcome, TopicSize};
 use crate::catalog::{Catalog, PlainView, Source};
+use crate::datetime::zone_name;
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::{CreateView, Emit, NamedQuery, Query};
 use crate::planner::Planner;
@@ -57,12 +58,16 @@ impl Engine {
         // A stored view stays readable if only the grammar of its release accepts it.
         let is_only_earlier =
             create.query.refusal.is_some() && self.view_rules() != Rules::Postgresql;
-        let definition =
+        let mut definition =
             earlier.clone().filter(|_| is_only_earlier).unwrap_or_else(|| named(create));
+        if let Some(earlier) = earlier.as_ref().filter(|_| self.view_rules() != Rules::Postgresql) {
+            earlier_rules::keep_generated_names(&mut definition.query, &earlier.query);
+        }
         if !self.is_replay() {
             self.check_plain(&definition)?;
         }
-        let view = PlainView { definition, earlier, statement: format!("{text};") };
+        let zone = zone_name(&self.settings).to_owned();
+        let view = PlainView { definition, earlier, zone, statement: format!("{text};") };
         let view = Arc::new(view);
         if !self.is_replay() {
             self.check_plain_readers(&view)?;
@@ -118,15 +123,17 @@ impl Engine {
         }
         let mut changed = self.clone();
         changed.catalog.plain_views.insert(name.clone(), Arc::clone(view));
+        self.check_plain_views(&changed, &format!("replace {name}"), name)
+    }
+
+    /// Rejects a change of `name` that makes another plain view invalid.
+    pub(super) fn check_plain_views(&self, changed: &Self, change: &str, name: &str) -> Result<()> {
         for other in self.catalog.plain_views.values().map(|other| &other.definition) {
-            if other.name != *name
+            if other.name != name
                 && self.plain_view_columns(other).is_ok()
                 && let Err(error) = changed.plain_view_columns(other)
             {
-                refuse!(
-                    "Cannot replace {name}, because the view {} would fail: {error}",
-                    other.name
-                );
+                refuse!("Cannot {change}, because the view {} would fail: {error}", other.name);
             }
         }
         Ok(())

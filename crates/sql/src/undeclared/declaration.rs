@@ -1,6 +1,7 @@
 //! Writes the statement that declares an inferred stream or table.
 
 use crate::catalog::{Source, is_reserved};
+use crate::names::are_similar;
 use crate::parser::syntax::SourceKind;
 use crate::parser::{is_plain_name, quoted};
 use crate::types::{Column, ColumnRole, SqlType};
@@ -12,7 +13,8 @@ pub(super) fn statement(source: &Source) -> String {
     };
     let definition = |column: &Column| {
         let constraint = if column.role == ColumnRole::Key { key_constraint } else { "" };
-        format!("{}{constraint}", field(&column.name, &column.kind))
+        let siblings = source.columns.iter().map(|column| &column.name[..]);
+        format!("{}{constraint}", field(&column.name, &column.kind, siblings))
     };
     let columns: Vec<_> = source.columns.iter().map(definition).collect();
     let format = &source.format;
@@ -35,8 +37,9 @@ pub(super) fn name(name: &str) -> String {
     if is_plain { name.to_owned() } else { quoted(name) }
 }
 
-fn field(field: &str, kind: &SqlType) -> String {
-    format!("{} {}", name(field), type_text(kind))
+fn field<'n>(field: &str, kind: &SqlType, siblings: impl Iterator<Item = &'n str>) -> String {
+    let is_distinct = siblings.filter(|other| are_similar(field, other)).count() == 1;
+    format!("{} {}", if is_distinct { name(field) } else { quoted(field) }, type_text(kind))
 }
 
 /// Unlike the type's `Display`, this quotes field names only where necessary, and escapes them.
@@ -45,7 +48,9 @@ fn type_text(kind: &SqlType) -> String {
         SqlType::Array(element) => format!("ARRAY<{}>", type_text(element)),
         SqlType::Map(key, value) => format!("MAP<{key}, {}>", type_text(value)),
         SqlType::Struct(fields) => {
-            let fields: Vec<_> = fields.iter().map(|(name, kind)| field(name, kind)).collect();
+            let siblings = || fields.iter().map(|(name, _)| &name[..]);
+            let fields: Vec<_> =
+                fields.iter().map(|(name, kind)| field(name, kind, siblings())).collect();
             format!("STRUCT<{}>", fields.join(", "))
         }
         simple => simple.to_string(),

@@ -213,7 +213,7 @@ fn column_that_another_owners_schema_lacks_is_not_written() {
 
         let insert = |column: &str| {
             let values = [Expr::Literal(Datum::Integer(1))];
-            engine.build_insert_record("S", &[column.to_owned()], &values, &engine.settings)
+            engine.build_insert_record("S", &[column.to_owned()], &values, &engine.settings, 0)
         };
         assert!(insert("V").is_ok());
         assert!(insert("X").is_err_and(|error| error.message.contains("has no such field")));

@@ -72,3 +72,33 @@ fn another_definition_keeps_the_fields_that_it_names() {
         assert_eq!(records(&engine, &view), [format!(r#"{{"K":"a","T":1704103200123}} {value}"#)]);
     }
 }
+
+#[test]
+fn rows_that_differ_only_in_a_converted_key_stay_distinct() {
+    let (mut engine, ..) =
+        stored_views().find(|(_, text, _)| text.contains("VIEW v1 ")).expect("v1");
+    let replace =
+        "CREATE OR REPLACE MATERIALIZED VIEW v1 AS SELECT COUNT(*) AS n FROM s GROUP BY k, t;";
+    let view = run_planned(&mut engine, replace).expect("a query");
+    let rows: [(&str, &[u8], &str, i64); 2] =
+        [("clicks", b"a", r#"{"T":1}"#, 0), ("clicks", b"a", r#"{"T":2}"#, 0)];
+    let mut written = texts(&view_output(&view, &Vec::from_iter(rows.iter().map(test_record))));
+    written.sort();
+    assert_eq!(written, [r#"{"K":"a","T":1} {"N":1}"#, r#"{"K":"a","T":2} {"N":1}"#]);
+}
+
+#[test]
+fn only_a_plain_view_of_that_release_has_generated_names() {
+    let statement = "CREATE VIEW p AS SELECT k, COUNT(*) FROM s GROUP BY k;";
+    let names = |engine: &Engine| {
+        let columns = engine.plain_view_columns(&engine.catalog.plain_views["P"].definition);
+        Vec::from_iter(columns.unwrap().into_iter().map(|column| column.name))
+    };
+    let mut new = engine();
+    run(&mut new, DECLARATIONS);
+    let mut stored = new.clone();
+    run_planned(&mut new, statement);
+    assert_eq!(names(&new), ["k", "count"]);
+    execute_json(&mut stored, statement, r#"{"version":5,"settings":{},"zone":"UTC"}"#);
+    assert_eq!(names(&stored), ["k", "ksql_col_0"]);
+}

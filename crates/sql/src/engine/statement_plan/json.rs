@@ -29,7 +29,7 @@ struct StoredPlan {
     version: i64,
     settings: BTreeMap<String, String>,
     zone: Option<String>,
-    /// The query's rules: absent for [`Rules::Legacy`], 2 for [`Rules::Postgresql`], and otherwise 1.
+    /// The rules of the query or the plain view: absent for [`Rules::Legacy`], 2 for [`Rules::Postgresql`], and otherwise 1.
     expressions: Option<u32>,
     source: Option<StoredSource>,
     query: Option<QueryPlan>,
@@ -77,11 +77,11 @@ impl StatementPlan {
             },
             settings: self.settings.clone(),
             zone: (self.zone != UTC).then(|| self.zone.clone()),
-            expressions: self.query.as_ref().and(match self.rules {
+            expressions: match self.rules {
                 Rules::Legacy => None,
-                Rules::Ksqldb | Rules::Standard => Some(1),
+                Rules::Ksqldb | Rules::Standard => self.query.as_ref().and(Some(1)),
                 Rules::Postgresql => Some(2),
-            }),
+            },
             source: self.source.clone().map(StoredSource::from),
             query: self.query.clone(),
             schemas,

@@ -8,7 +8,7 @@ use crate::functions::FunctionRegistry;
 use crate::parser::quoted;
 use crate::parser::syntax::{
     AggregateExpr, Arithmetic, CONCATENATION, Expr, FromBody, FromSource, OrderItem, Query,
-    SourceKind, TYPE_LIMIT,
+    SelectItem, SourceKind, TYPE_LIMIT,
 };
 use crate::types::SqlType;
 
@@ -31,6 +31,24 @@ pub(super) fn note(view: &Source, query: &Query, functions: &FunctionRegistry) -
          its SELECT. To rebuild it, run {rebuild} with the same definition.",
         Vec::from_iter(changes.found).join(", ")
     ))
+}
+
+/// Gives the columns without an alias the names that they have in `earlier`, the same query in that
+/// release's grammar. Other views and clients use these names.
+pub(super) fn keep_generated_names(query: &mut Query, earlier: &Query) {
+    if let (FromBody::Set(_, branches), FromBody::Set(_, earlier)) =
+        (&mut query.from.body, &earlier.from.body)
+    {
+        return keep_generated_names(&mut branches[0], &earlier[0]);
+    }
+    let unnamed = query.items.iter_mut().zip(&earlier.items).filter_map(|items| match items {
+        (_, SelectItem::Expression(Expr::Column(..) | Expr::Field(..), _)) => None,
+        (SelectItem::Expression(_, alias), SelectItem::Expression(_, None)) => Some(alias),
+        _ => None,
+    });
+    for (number, alias) in unnamed.enumerate() {
+        *alias = Some(format!("ksql_col_{number}"));
+    }
 }
 
 struct Changes<'q> {

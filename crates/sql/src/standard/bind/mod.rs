@@ -22,6 +22,7 @@ mod set;
 mod subquery;
 mod time;
 mod with;
+mod zone;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ use super::graph::{ColumnId, Graph, RelationId, Role, Step};
 use super::plan::SortKey;
 use super::{error_at, with_location};
 use crate::error::{Error, Result};
+use crate::expression::MISSING_FIELD;
 use crate::parser::syntax::{Expr, Location, Query};
 use crate::planner::check_not_interval;
 use crate::stack::ensure_stack;
@@ -79,7 +81,10 @@ pub(super) fn bind<'p>(query: &Query, graph: Graph<'p>) -> Result<(Graph<'p>, Se
 
 pub(super) fn missing_column(query: &Query, graph: Graph<'_>) -> Option<String> {
     let mut binder = Binder::new(graph);
-    binder.query(query, Level::Outermost).err().and(binder.missing_column)
+    let error = binder.query(query, Level::Outermost).err()?;
+    let field =
+        error.message.split_once(MISSING_FIELD).and_then(|(_, rest)| rest.split('\'').nth(1));
+    binder.missing_column.or(field.map(str::to_owned))
 }
 
 /// Where a query occurs in its statement.
@@ -101,6 +106,8 @@ struct Binder<'p> {
     subqueries: Vec<BoundSubquery>,
     /// The total size of the expressions that aliases, positions and `->*` have expanded to.
     copied_terms: usize,
+    /// The time zone of the plain view that is being bound, unless all views have the session's.
+    view_zone: Option<String>,
     /// The name that could not be resolved.
     missing_column: Option<String>,
 }
@@ -108,7 +115,15 @@ struct Binder<'p> {
 impl<'p> Binder<'p> {
     fn new(graph: Graph<'p>) -> Self {
         let (named, outer_fields, subqueries) = Default::default();
-        Self { graph, named, outer_fields, subqueries, copied_terms: 0, missing_column: None }
+        Self {
+            graph,
+            named,
+            outer_fields,
+            subqueries,
+            copied_terms: 0,
+            view_zone: None,
+            missing_column: None,
+        }
     }
 }
 

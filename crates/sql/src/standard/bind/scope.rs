@@ -195,6 +195,14 @@ impl Binder<'_> {
 
     /// Replaces names with column IDs, and turns every aggregate call into [`Expr::Aggregate`].
     pub(super) fn resolve(&mut self, expression: &Expr, scope: Scope<'_>) -> Result<Expr> {
+        let resolved = self.resolve_names(expression, scope)?;
+        Ok(match &self.view_zone {
+            Some(zone) => self.in_zone(&resolved, zone),
+            None => resolved,
+        })
+    }
+
+    fn resolve_names(&mut self, expression: &Expr, scope: Scope<'_>) -> Result<Expr> {
         let functions = self.graph.planner.functions;
         expression.replace(&mut |part| match part {
             // The argument of `COUNT(*)` has no location.

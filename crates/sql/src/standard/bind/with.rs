@@ -59,7 +59,11 @@ impl Binder<'_> {
     }
 
     fn named_query(&mut self, named: &NamedQuery) -> Result<Selection> {
-        let mut selection = self.query(&named.query, Level::Subquery).map_err(|error| {
+        let zone = self.zone_of(named).or_else(|| self.view_zone.clone());
+        let outer = std::mem::replace(&mut self.view_zone, zone);
+        let selection = self.query(&named.query, Level::Subquery);
+        self.view_zone = outer;
+        let mut selection = selection.map_err(|error| {
             if named.is_view {
                 error.context(&format!("In the definition of view {}: ", named.name))
             } else {
@@ -67,6 +71,12 @@ impl Binder<'_> {
             }
         })?;
         selection.rename(&named.columns, named.location)?;
+        // The stored text of an older view can have these names in uppercase, in quotes.
+        for field in
+            selection.fields.iter_mut().filter(|_| named.is_view && self.graph.is_postgresql())
+        {
+            field.synonym.get_or_insert_with(|| field.name.to_uppercase());
+        }
         Ok(selection)
     }
 }
