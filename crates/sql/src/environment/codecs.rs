@@ -7,6 +7,7 @@ use ottla_streams_core::serde::SerdeRef;
 
 use super::QueryEnvironment;
 use super::serdes::{CodecSerde, windowed};
+use super::sink_codecs::with_exact_elements;
 use crate::catalog::Source;
 use crate::formats::codec::{CodecRef, Layout, codec};
 use crate::formats::json_text::{InferredJsonCodec, JsonCodec};
@@ -26,7 +27,7 @@ impl QueryEnvironment {
     /// Returns the codec that writes a sink's values.
     pub fn sink_value_codec(&self, sink: &Source) -> Result<CodecRef> {
         let format = &sink.format;
-        let codec = self.omitting(self.value_codec(sink)?, sink);
+        let codec = with_exact_elements(self.omitting(self.value_codec(sink)?, sink), sink);
         Ok(self.validating(codec, &format.value, &format.topic, RecordLimits::validates_values))
     }
 

@@ -58,6 +58,46 @@ impl Codec for OmittingCodec {
     }
 }
 
+/// A Protobuf codec that fails for a NULL element, which the format would turn into a default value.
+struct ExactElementsCodec(CodecRef);
+
+impl Codec for ExactElementsCodec {
+    fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
+        if row.iter().any(has_null_element) {
+            return Err(
+                "Protobuf has no NULL in an array or a map. Use ARRAY_REMOVE, JSON or AVRO"
+                    .to_owned(),
+            );
+        }
+        self.0.write(row)
+    }
+
+    fn read(&self, bytes: &Bytes) -> Result<Row, String> {
+        self.0.read(bytes)
+    }
+}
+
+fn has_null_element(value: &Datum) -> bool {
+    let is_lost = |element: &Datum| element.is_null() || has_null_element(element);
+    match value {
+        Datum::Array(elements) => elements.iter().any(is_lost),
+        Datum::Map(entries) => entries.values().any(is_lost),
+        Datum::Struct(fields) => fields.iter().any(|(_, field)| has_null_element(field)),
+        _ => false,
+    }
+}
+
+/// Makes the value codec of a view with PostgreSQL's rules reject the elements that it would change.
+pub(super) fn with_exact_elements(codec: CodecRef, sink: &Source) -> CodecRef {
+    let is_protobuf =
+        matches!(sink.format.value.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr);
+    if is_protobuf && sink.has_exact_names && sink.value().any(|column| column.kind.is_nested()) {
+        Arc::new(ExactElementsCodec(codec))
+    } else {
+        codec
+    }
+}
+
 impl QueryEnvironment {
     /// Makes a sink's codec validate its output whenever `is_validated` holds for the topic.
     pub(super) fn validating(

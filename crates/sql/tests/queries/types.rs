@@ -66,6 +66,16 @@ fn nested_values_are_exact_in_every_format_that_has_them() {
 }
 
 #[test]
+fn protobuf_view_writes_no_row_with_a_null_element() {
+    let mut engine = engine_with(TABLE);
+    let rows = insert(&engine, ROWS);
+    let create =
+        "CREATE MATERIALIZED VIEW v WITH (VALUE_FORMAT='PROTOBUF') AS SELECT id, ARRAY[s] FROM t;";
+    let records = view_output(&run_planned(&mut engine, create).expect("a query"), &rows);
+    assert_eq!(records.iter().filter(|(_, (_, value, _))| value.is_some()).count(), rows.len() - 1);
+}
+
+#[test]
 fn table_writes_json_with_iso_times() {
     let records = texts(&insert(&engine_with(TABLE), ROWS));
     assert_eq!(
