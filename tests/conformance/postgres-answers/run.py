@@ -12,22 +12,25 @@ from pathlib import Path
 import benchmarks
 import expressions
 import regression
+import views
 from report import Report
 from servers import Subject, connect, running_postgres
 from session import Session
 
 PARTS = ["regression", "tpcds", "tpch", "clickbench", "job", "expressions"]
+GENERATED_PARTS = ["expressions", "views"]
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="*", choices=PARTS, help="default: all parts, or only `expressions` without --inputs")
+    parser.add_argument("parts", nargs="*", choices=[*PARTS, "views"], help="default: all but `views`, or `expressions` without --inputs")
     parser.add_argument("--binary", type=Path, default=os.environ.get("OTTLA_BINARY"), help="Ottla's binary")
     parser.add_argument("--self-check", action="store_true", help="compare PostgreSQL with a second PostgreSQL server")
     parser.add_argument("--inputs", type=Path, default=os.environ.get("OTTLA_TEST_SQL_INPUTS"), help="the directory with the queries")
     parser.add_argument("--report", type=Path, default=Path("target/postgres-answers.txt"), help="default: %(default)s")
     parser.add_argument("--only", action="append", default=[], help="a regression file, or a benchmark's query; can be repeated")
-    parser.add_argument("--seconds", type=float, default=180, help="how long to generate expressions; default: %(default)s")
+    parser.add_argument("--seconds", type=float, default=180, help="how long to generate queries; default: %(default)s")
+    parser.add_argument("--large-group", action="store_true", help="begin `views` with a round that has a group of 100,000 rows")
     parser.add_argument("--seed", type=int, default=os.environ.get("OTTLA_TEST_SEED", random.randrange(1 << 32)))
     parser.add_argument("--timeout", type=float, default=60, help="seconds for one of Ottla's statements; default: %(default)s")
     arguments = parser.parse_args()
@@ -37,7 +40,7 @@ def parse_arguments() -> argparse.Namespace:
         print("Without --inputs or OTTLA_TEST_SQL_INPUTS, only the part `expressions` runs.")
     arguments.parts = arguments.parts or (PARTS if arguments.inputs else ["expressions"])
     for part in arguments.parts:
-        if part != "expressions" and not (arguments.inputs and (arguments.inputs / part).is_dir()):
+        if part not in GENERATED_PARTS and not (arguments.inputs and (arguments.inputs / part).is_dir()):
             parser.error(f"--inputs must name a directory that contains `{part}`")
     return arguments
 
@@ -50,6 +53,8 @@ def run_part(part: str, arguments: argparse.Namespace, subject: Subject, report:
             regression.run(session, arguments.inputs / part, arguments.only)
         elif part == "expressions":
             expressions.run(session, arguments.seed, arguments.seconds)
+        elif part == "views":
+            views.run(session, arguments.seed, arguments.seconds, has_large_group=arguments.large_group)
         else:
             benchmarks.run(session, part, arguments.inputs / part, arguments.only)
 
