@@ -249,8 +249,10 @@ class Round:
             view.name = f"view_{self.seed}_{number}"
             if self.format == "PROTOBUF":
                 view.query = self.without_null_arrays(view.query)
-            kind = f"VIEW {view.name}" if self.is_self_check else f"MATERIALIZED VIEW {view.name} WITH (FORMAT='{self.format}')"
-            sql = f"CREATE {kind} AS {view.query}"
+            if self.is_self_check:
+                sql = f"CREATE VIEW {view.name} AS WITH v AS MATERIALIZED ({view.query}) SELECT * FROM v"
+            else:
+                sql = f"CREATE MATERIALIZED VIEW {view.name} WITH (FORMAT='{self.format}') AS {view.query}"
             answer = self.session.subject.execute(sql)
             if not answer.state:
                 self.views.append(view)
