@@ -73,5 +73,5 @@ async fn every_server_reads_json_with_a_byte_order_mark() {
             inserted += 2 * usize::from(path == "/inserts-stream");
         }
     }
-    assert_eq!(server.run("SELECT v FROM s;"), format!("V\n{}", "Zürich\n".repeat(inserted + 2)));
+    assert_eq!(server.run("SELECT v FROM s;"), format!("v\n{}", "Zürich\n".repeat(inserted + 2)));
 }

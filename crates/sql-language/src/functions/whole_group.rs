@@ -30,13 +30,23 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         };
         Ok((SqlType::String, Arc::new(join)))
     });
-    add_ranking(functions, "MEDIAN", "DOUBLE", |_| Ok(Measure::Continuous(0.5)));
+    add_ranking(functions, "MEDIAN", "DOUBLE", Collation::CodePoint, |_| {
+        Ok(Measure::Continuous(0.5))
+    });
     register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::ContinuousMs));
+    register_discrete(functions, Collation::CodePoint);
+}
+
+fn register_discrete(functions: &mut FunctionRegistry, collation: Collation) {
     for direction in ["", ", !BOOLEAN"] {
-        add_ranking(functions, "PERCENTILE_DISC", &format!("T, !DOUBLE{direction}"), |constants| {
-            fraction(&constants[0]).map(Measure::Discrete)
-        });
-        add_ranking(functions, "MODE", &format!("T{direction}"), |_| Ok(Measure::Mode));
+        add_ranking(
+            functions,
+            "PERCENTILE_DISC",
+            &format!("T, !DOUBLE{direction}"),
+            collation,
+            |constants| fraction(&constants[0]).map(Measure::Discrete),
+        );
+        add_ranking(functions, "MODE", &format!("T{direction}"), collation, |_| Ok(Measure::Mode));
     }
 }
 
@@ -55,6 +65,7 @@ pub(super) fn register_postgresql(functions: &mut FunctionRegistry) {
         Ok((SqlType::array(inputs.arguments[0].clone()), Arc::new(array)))
     });
     register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::Continuous));
+    register_discrete(functions, Collation::Postgresql);
 }
 
 fn register_continuous(
@@ -64,7 +75,7 @@ fn register_continuous(
     for direction in ["", ", !BOOLEAN"] {
         for kind in ["DOUBLE", "INTERVAL"] {
             let params = format!("{kind}, !DOUBLE{direction}");
-            add_ranking(functions, "PERCENTILE_CONT", &params, measure);
+            add_ranking(functions, "PERCENTILE_CONT", &params, Collation::CodePoint, measure);
         }
     }
 }
@@ -115,13 +126,15 @@ fn add_ranking(
     functions: &mut FunctionRegistry,
     name: &str,
     params: &str,
+    collation: Collation,
     measure: fn(&[Datum]) -> Result<Measure, String>,
 ) {
     let overload = AggregateFunction::new(params, true, move |inputs| {
         let measure = measure(inputs.constants)?;
         let is_descending = matches!(inputs.constants.last(), Some(Datum::Boolean(true)));
-        let function =
-            Arc::new(move |values: &[Datum]| Ok(measure.of_sorted(&sorted(values, is_descending))));
+        let function = Arc::new(move |values: &[Datum]| {
+            Ok(measure.of_sorted(&sorted(values, is_descending, collation)))
+        });
         let ranking = Some(Ranking { measure, is_descending });
         Ok(nested(inputs.arguments[0].clone(), WholeGroup { function, ranking }))
     });
@@ -134,9 +147,9 @@ fn fraction(value: &Datum) -> Result<f64, String> {
 }
 
 /// Returns the values that are not null, in order.
-fn sorted(values: &[Datum], is_descending: bool) -> Vec<&Datum> {
+fn sorted(values: &[Datum], is_descending: bool, collation: Collation) -> Vec<&Datum> {
     let mut sorted: Vec<_> = values.iter().filter(|value| !value.is_null()).collect();
-    sorted.sort_unstable_by(|left, right| Collation::CodePoint.compare(left, right));
+    sorted.sort_unstable_by(|left, right| collation.compare(left, right));
     if is_descending {
         sorted.reverse();
     }

@@ -11,6 +11,7 @@ use crate::formats::codec::{Codec, CodecRef};
 use crate::formats::{Format, FormatKind};
 use crate::limits::RecordLimits;
 use crate::processing_errors::{ErrorReporter, ProcessingError};
+use crate::types::SqlType;
 
 /// A codec that fails to serialize a row if the topic's schema validation would reject it. The
 /// topic's gate then reports and skips the row.
@@ -59,30 +60,42 @@ impl Codec for OmittingCodec {
 }
 
 /// A Protobuf codec that fails for a NULL element, which the format would turn into a default value.
-struct ExactElementsCodec(CodecRef);
+struct ExactElementsCodec {
+    codec: CodecRef,
+    kinds: Vec<SqlType>,
+}
 
 impl Codec for ExactElementsCodec {
     fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
-        if row.iter().any(has_null_element) {
+        if row.iter().zip(&self.kinds).any(|(value, kind)| loses_null(value, kind)) {
             return Err(
                 "Protobuf has no NULL in an array or a map. Use ARRAY_REMOVE, JSON or AVRO"
                     .to_owned(),
             );
         }
-        self.0.write(row)
+        self.codec.write(row)
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {
-        self.0.read(bytes)
+        self.codec.read(bytes)
     }
 }
 
-fn has_null_element(value: &Datum) -> bool {
-    let is_lost = |element: &Datum| element.is_null() || has_null_element(element);
-    match value {
-        Datum::Array(elements) => elements.iter().any(is_lost),
-        Datum::Map(entries) => entries.values().any(is_lost),
-        Datum::Struct(fields) => fields.iter().any(|(_, field)| has_null_element(field)),
+fn loses_null(value: &Datum, kind: &SqlType) -> bool {
+    // The default of these types is not a valid value, and is read as NULL.
+    let keeps_null = |kind: &SqlType| kind.is_text_in_ksqldb() || *kind == SqlType::Numeric;
+    let is_lost =
+        |element: &Datum, kind| element.is_null() && !keeps_null(kind) || loses_null(element, kind);
+    match (value, kind) {
+        (Datum::Array(elements), SqlType::Array(kind)) => {
+            elements.iter().any(|element| is_lost(element, kind))
+        }
+        (Datum::Map(entries), SqlType::Map(_, kind)) => {
+            entries.values().any(|element| is_lost(element, kind))
+        }
+        (Datum::Struct(fields), SqlType::Struct(kinds)) => {
+            fields.iter().zip(kinds).any(|((_, field), (_, kind))| loses_null(field, kind))
+        }
         _ => false,
     }
 }
@@ -92,7 +105,10 @@ pub(super) fn with_exact_elements(codec: CodecRef, sink: &Source) -> CodecRef {
     let is_protobuf =
         matches!(sink.format.value.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr);
     if is_protobuf && sink.has_exact_names && sink.value().any(|column| column.kind.is_nested()) {
-        Arc::new(ExactElementsCodec(codec))
+        Arc::new(ExactElementsCodec {
+            codec,
+            kinds: sink.value().map(|column| column.kind.clone()).collect(),
+        })
     } else {
         codec
     }

@@ -69,7 +69,7 @@ fn runner_detects_refusals_and_differences() {
         ("reported zero\nquery I\nSELECT 1\n----\n1", different),
         ("query I\nSELECT absent\n----\n1", refused),
         ("statement ok\nSELECT absent", refused),
-        ("statement error ABSENT\nSELECT absent", equal),
+        ("statement error absent\nSELECT absent", equal),
         ("statement error OTHER\nSELECT absent", different),
         ("statement error\nSELECT 1", different),
         ("skipif postgresql\nstatement error\nSELECT 1", Counts::default()),
