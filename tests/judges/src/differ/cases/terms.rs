@@ -1,6 +1,7 @@
 //! Request-building helpers shared by many cases.
 
 use crate::differ::case::Case;
+use crate::differ::cases::configs::terms::{SET, TOPIC, alter, ask, resource};
 use ottla_wire::messages::FindCoordinatorRequest;
 
 /// Returns an owned string.
@@ -29,4 +30,22 @@ pub fn wait_for_coordinator(case: &mut Case, kind: CoordinatorType, key: &'stati
         ..Default::default()
     })
     .retry_while_busy();
+}
+
+/// Creates a topic, and waits until the group coordinator can assign its partitions.
+///
+/// Kafka's broker serves a partition before it passes the new metadata to its coordinator, and no
+/// request shows the coordinator's metadata. However, the broker publishes one change at a time, so
+/// it has passed on the topic once it shows a later change.
+pub fn assignable_topic(case: &mut Case, name: &'static str, partitions: i32) {
+    const KEY: &str = "flush.messages";
+    const VALUE: &str = "1000000000";
+    case.topic(name, partitions, &[]);
+    let change = move |_: &_| alter(TOPIC, name, &[(KEY, SET, Some(VALUE))], false);
+    case.request(1, "change the topic", change).is_setup = true;
+    case.request(4, "the change is published", move |_| {
+        ask(vec![resource(TOPIC, name, Some(&[KEY]))])
+    })
+    .until("results[0].configs[0].value", VALUE)
+    .is_setup = true;
 }

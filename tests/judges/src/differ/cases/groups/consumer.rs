@@ -2,7 +2,7 @@
 //! protocols.
 
 use crate::differ::case::{Case, Step, unknown_id};
-use crate::differ::cases::terms::{some, text};
+use crate::differ::cases::terms::{assignable_topic, some, text};
 use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -111,7 +111,7 @@ fn invalid_heartbeats() -> Case {
 fn lifecycle() -> Case {
     const GROUP: &str = "consumer-life";
     let mut case = Case::new("the life of a member of the consumer protocol");
-    case.topic("consumed", 3, &[]);
+    assignable_topic(&mut case, "consumed", 3);
     heartbeat(&mut case, "joins", first(GROUP, "m")).retry_while_busy();
     heartbeat(&mut case, "beats", later(GROUP, "m", 2));
     heartbeat(&mut case, "joins again", first(GROUP, "m"));

@@ -2,7 +2,9 @@
 
 use super::membership::sync;
 use crate::differ::case::{Case, unknown_id};
-use crate::differ::cases::terms::{CoordinatorType, some, text, wait_for_coordinator};
+use crate::differ::cases::terms::{
+    CoordinatorType, assignable_topic, some, text, wait_for_coordinator,
+};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use crate::differ::variables::Variables;
 use ottla_wire::Uuid;
@@ -64,7 +66,7 @@ fn member(member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
 fn heartbeats() -> Case {
     let mut case = Case::new("foreign beats");
     wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     let joins = |name: &'static str, instance: Option<&str>| ConsumerGroupHeartbeatRequest {
         instance_id: instance.map(text),
         subscribed_topic_names: Some(vec![text(TOPIC)]),

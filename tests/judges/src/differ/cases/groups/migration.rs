@@ -5,7 +5,9 @@
 //! restart.
 
 use crate::differ::case::{Case, Step};
-use crate::differ::cases::terms::{CoordinatorType, some, text, wait_for_coordinator};
+use crate::differ::cases::terms::{
+    CoordinatorType, assignable_topic, some, text, wait_for_coordinator,
+};
 use crate::differ::cases::transactions::terms::fetch_request;
 use crate::differ::variables::Variables;
 use bytes::Bytes;
@@ -271,8 +273,8 @@ impl Group<'_> {
     /// From here on the coordinators' records are compared by [`Group::written`].
     fn begin(&mut self) {
         wait_for_coordinator(self.case, CoordinatorType::Group, self.id);
-        self.case.topic(TOPIC, 4, &[]);
-        self.case.topic(OTHER_TOPIC, 2, &[]);
+        assignable_topic(self.case, TOPIC, 4);
+        assignable_topic(self.case, OTHER_TOPIC, 2);
         self.case
             .request(7, "what was written before", |_| ListOffsetsRequest {
                 replica_id: -1,

@@ -2,7 +2,7 @@
 
 use super::share_offsets::all_offsets;
 use crate::differ::case::{Case, Step};
-use crate::differ::cases::terms::{some, text};
+use crate::differ::cases::terms::{assignable_topic, some, text};
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_wire::messages::{
     CreatePartitionsRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest,
@@ -99,7 +99,7 @@ fn lifecycle() -> Case {
     const GROUP: &str = "sharing";
     const TOPIC: &str = "shared-by-all";
     let mut case = Case::new("members of share groups");
-    case.topic(TOPIC, 1, &[]);
+    assignable_topic(&mut case, TOPIC, 1);
     let first = ShareGroupHeartbeatRequest { rack_id: some("r"), ..join(GROUP, "a", &[TOPIC]) };
     heartbeat(&mut case, "a joins", first).learn("sharing.a", "memberEpoch");
     described(&mut case, GROUP);
@@ -139,7 +139,7 @@ fn growth() -> Case {
     const TOPIC: &str = "shared-growing";
     let mut case = Case::new("topics of share groups that come and grow");
     heartbeat(&mut case, "joins", join(GROUP, "a", &[TOPIC])).learn("growing.a", "memberEpoch");
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     next_heartbeat(&mut case, "finds the topic", later(GROUP, "a", 0));
     initialized(&mut case, GROUP, 0, 1);
     next_heartbeat(&mut case, "gets its partitions", later(GROUP, "a", 0));
@@ -153,7 +153,7 @@ fn growth() -> Case {
         timeout_ms: 10_000,
         ..Default::default()
     });
-    case.topic(TOPIC, 3, &[]);
+    assignable_topic(&mut case, TOPIC, 3);
     next_heartbeat(&mut case, "finds the third partition", later(GROUP, "a", 0));
     initialized(&mut case, GROUP, 0, 2);
     next_heartbeat(&mut case, "gets the third partition", later(GROUP, "a", 0));

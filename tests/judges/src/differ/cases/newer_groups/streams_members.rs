@@ -5,7 +5,7 @@ use super::streams_requests::{
     send_heartbeat, tasks,
 };
 use crate::differ::case::Case;
-use crate::differ::cases::terms::{some, text};
+use crate::differ::cases::terms::{assignable_topic, some, text};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -43,7 +43,7 @@ fn commits(case: &mut Case, member: Heartbeat, behind: i32) {
 fn lifecycle() -> Case {
     const GROUP: &str = "streaming";
     let mut case = Case::new("members of streams groups");
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     let a = || later(GROUP, "a", 0);
     let b = || later(GROUP, "b", 0);
     joins(&mut case, "a joins", first(GROUP, "a"));
@@ -92,8 +92,8 @@ fn lifecycle() -> Case {
 fn standby() -> Case {
     const GROUP: &str = "spared";
     let mut case = Case::new("standby tasks of streams groups");
-    case.topic("spared-input", 1, &[]);
-    case.topic("spared-changelog", 1, &[]);
+    assignable_topic(&mut case, "spared-input", 1);
+    assignable_topic(&mut case, "spared-changelog", 1);
     let stateful = || Subtopology {
         state_changelog_topics: vec![internal("spared-changelog", 0)],
         ..reading("0", &["spared-input"])
@@ -115,7 +115,7 @@ fn standby() -> Case {
 fn static_member() -> Case {
     const GROUP: &str = "staying";
     let mut case = Case::new("static members of streams groups");
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     let named = |heartbeat| Heartbeat { instance_id: some("i"), ..heartbeat };
     send_heartbeat(&mut case, "a joins", named(first(GROUP, "a")));
     send_heartbeat(&mut case, "b wants its instance", named(first(GROUP, "b")));
@@ -135,7 +135,7 @@ fn static_member() -> Case {
 fn details() -> Case {
     const GROUP: &str = "telling";
     let mut case = Case::new("what members of streams groups tell of themselves");
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     let a = || later(GROUP, "a", 0);
     let endpoint = |port| Some(Endpoint { host: text("queried"), port, ..Default::default() });
     let tag = KeyValue { key: text("zone"), value: text("z"), ..Default::default() };
@@ -163,7 +163,7 @@ fn details() -> Case {
 /// Neither server has a plugin that stores topology descriptions.
 fn descriptions() -> Case {
     let mut case = Case::new("descriptions of the topologies of streams groups");
-    case.topic(TOPIC, 2, &[]);
+    assignable_topic(&mut case, TOPIC, 2);
     send_heartbeat(&mut case, "joins", first("depicted", "a"));
     for (group, member) in [("depicted", "a"), ("depicted", "z"), ("nowhere", "a"), ("", "")] {
         case.request(0, &format!("of {group:?} by {member:?}"), move |_| {

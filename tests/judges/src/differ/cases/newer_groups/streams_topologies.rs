@@ -5,7 +5,7 @@ use super::streams_requests::{
     send_heartbeat, tasks,
 };
 use crate::differ::case::Case;
-use crate::differ::cases::terms::{some, text};
+use crate::differ::cases::terms::{assignable_topic, some, text};
 use ottla_wire::messages::MetadataRequest;
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::messages::streams_group_heartbeat_request::{
@@ -21,7 +21,7 @@ pub fn cases() -> Vec<Case> {
 
 fn rejections() -> Case {
     let mut case = Case::new("heartbeats of streams groups that are refused");
-    case.topic(TWO, 2, &[]);
+    assignable_topic(&mut case, TWO, 2);
     let with = |subtopology| join("unstreamed", "m", vec![subtopology]);
     let good = || with(reading("0", &[TWO]));
     let requests = [
@@ -77,8 +77,8 @@ fn rejections() -> Case {
 
 fn invalid_topologies() -> Case {
     let mut case = Case::new("streams groups whose topics do not fit");
-    case.topic(TWO, 2, &[]);
-    case.topic(THREE, 3, &[]);
+    assignable_topic(&mut case, TWO, 2);
+    assignable_topic(&mut case, THREE, 3);
     let joined = CopartitionGroup { source_topics: vec![0, 1], ..Default::default() };
     let topologies = [
         ("empty", Vec::new()),
@@ -94,7 +94,7 @@ fn invalid_topologies() -> Case {
         next_heartbeat(&mut case, &format!("goes on in {group}"), later(group, "a", 0));
         described(&mut case, group, group);
     }
-    case.topic("streamed-late", 1, &[]);
+    assignable_topic(&mut case, "streamed-late", 1);
     next_heartbeat(&mut case, "finds the topic", later("early", "a", 0));
     // Kafka's coordinator learns about a topic only after its partitions are available.
     case.steps.last_mut().expect("the heartbeat").until("memberEpoch", "3");
@@ -105,7 +105,7 @@ fn invalid_topologies() -> Case {
 fn internal_topics() -> Case {
     const GROUP: &str = "keeping";
     let mut case = Case::new("internal topics of streams groups");
-    case.topic(THREE, 3, &[]);
+    assignable_topic(&mut case, THREE, 3);
     let compacted =
         KeyValue { key: text("cleanup.policy"), value: text("compact"), ..Default::default() };
     let changelog =
@@ -131,7 +131,7 @@ fn internal_topics() -> Case {
         .until("topics[0].errorCode", "0");
     }
     // The coordinator learns about a topic shortly after the broker does.
-    case.topic("keeping-afterwards", 1, &[]);
+    assignable_topic(&mut case, "keeping-afterwards", 1);
     next_heartbeat(&mut case, "gets its tasks", later(GROUP, "a", 0));
     described(&mut case, "with its topics", GROUP);
     case
@@ -140,7 +140,7 @@ fn internal_topics() -> Case {
 fn epochs() -> Case {
     const GROUP: &str = "versioned";
     let mut case = Case::new("topologies of streams groups that differ");
-    case.topic(TWO, 2, &[]);
+    assignable_topic(&mut case, TWO, 2);
     let with = |member: &str, epoch: i32, topic: &str| Heartbeat {
         topology: Some(Topology {
             epoch,

@@ -4,7 +4,7 @@
 use super::streams_requests::{self as streams, reading};
 use super::{share_members as share, share_offsets};
 use crate::differ::case::Case;
-use crate::differ::cases::terms::text;
+use crate::differ::cases::terms::{assignable_topic, text};
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -28,7 +28,7 @@ const GROUPS: [&str; 4] = [SHARE, STREAMS, CONSUMER, SIMPLE];
 
 pub fn cases() -> Vec<Case> {
     let mut case = Case::new("share groups and streams groups beside others");
-    case.topic(TOPIC, 1, &[]);
+    assignable_topic(&mut case, TOPIC, 1);
     share::heartbeat(&mut case, "a share group", share::join(SHARE, "a", &[TOPIC]));
     share::initialized(&mut case, SHARE, 0, 0);
     streams::send_heartbeat(&mut case, "a streams group", streams_join(STREAMS));
