@@ -46,6 +46,9 @@ pub struct Options {
     /// Kill and fail a test that runs longer than this
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
+    /// Leave out the test binaries that `cargo test` runs, except for the recorded cases
+    #[arg(long)]
+    after_quick_tier: bool,
     /// Run only the tests that changed and untracked files can affect
     #[arg(long)]
     changed: bool,
@@ -109,10 +112,13 @@ fn run_stages(root: &Path, scope: &Scope, options: &Options) -> Result<()> {
     let mut report = Report::default();
     // When no targets are selected, cargo builds each example once, as the program that the test
     // suites run.
-    let mut build = cargo(root, &["test", "--no-run", "--message-format=json-render-diagnostics"]);
-    build.args(&scope.targets);
     println!("== building the tests");
-    let mut binaries = binaries::compiled(build)?;
+    let mut binaries = build(root, &scope.targets)?;
+    if options.after_quick_tier {
+        let quick = build(root, &[])?;
+        let is_quick = |binary: &Binary| quick.iter().any(|other| other.source == binary.source);
+        binaries.retain(|binary| binary.name == "cases" || !is_quick(binary));
+    }
     println!("== {:5.1} min  build", started_at.elapsed().as_secs_f64() / 60.0);
     binaries.retain(|binary| scope.includes(binary));
     // The runner works from both ends of the list, so no slow test ends up running alone.
@@ -140,6 +146,13 @@ fn run_stages(root: &Path, scope: &Scope, options: &Options) -> Result<()> {
         report.add(documentation(command, options.limits().timeout)?);
     }
     report.finish(false, started_at.elapsed())
+}
+
+/// Builds the test binaries of `targets`. Without any, it builds those of the quick tier.
+fn build(root: &Path, targets: &[String]) -> Result<Vec<Binary>> {
+    let mut build = cargo(root, &["test", "--no-run", "--message-format=json-render-diagnostics"]);
+    build.args(targets);
+    binaries::compiled(build)
 }
 
 /// Runs the tests. In CI, a skipped test fails unless it is `allowed`.
