@@ -85,12 +85,14 @@ pub(crate) async fn find_missing_fields(
     while fields.len() < SEARCHES_MAX && inputs.iter().any(is_sampled) {
         let mut engine = server.metastore().engine.clone();
         Session { inferred: inputs.to_vec(), ..session.clone() }.apply_to(&mut engine);
-        let (planner, query) = (engine.clone(), query.clone());
+        let planner = engine.clone();
+        let query = query.clone();
         let missing = super::push::run_blocking(move || Ok(planner.missing_column(&query))).await?;
         let Some(field) = missing.filter(|field| !fields.contains(field)) else { break };
         fields.push(field);
         for input in inputs.iter_mut().filter(|input| is_sampled(input)) {
-            let (name, topic) = (&input.source.name, input.topic.clone());
+            let name = &input.source.name;
+            let topic = input.topic.clone();
             *input =
                 Box::pin(infer_source(server, &engine, name, topic, Language::Postgresql, &fields))
                     .await?;

@@ -80,7 +80,8 @@ impl Engine {
         support::check(&format.value, &Vec::from_iter(&values), false)?;
         let mut sources = self.catalog.sources.values();
         if let Some(other) = sources.find(|other| other.format.topic == format.topic) {
-            let (topic, name) = (&format.topic, &other.name);
+            let topic = &format.topic;
+            let name = &other.name;
             refuse!(
                 DuplicateTable,
                 "The topic {topic} already holds the {} {name}.",
