@@ -1,15 +1,21 @@
 //! Finds the conditions under which an expression evaluates one of its subqueries.
 //!
 //! A subquery runs for all outer rows together, before the expression does. It must leave out the rows
-//! that take another branch, because it could fail for them.
+//! that take another branch, because it could fail for them. A subquery that reads no outer column
+//! is made to read one, so that it computes nothing if no row takes its branch.
 
 use std::collections::BTreeMap;
 
 use super::nested::index_of;
+use super::{Binder, Computed};
 use crate::datum::Datum;
-use crate::parser::syntax::{Comparison, Expr};
+use crate::error::Result;
+use crate::parser::syntax::{Comparison, Expr, Location};
 use crate::stack::ensure_stack;
-use crate::standard::expressions::{conjunction, has_subquery, volatile_function};
+use crate::standard::expressions::{
+    conjunction, has_subquery, may_fail, only_if, volatile_function,
+};
+use crate::standard::graph::{ColumnId, RelationId, Step};
 
 /// Limits the size of a guard. Without its later terms, a guard only holds for more rows.
 const TERMS_MAX: usize = 16;
@@ -27,6 +33,59 @@ pub(super) fn guards(expression: &Expr) -> BTreeMap<usize, Expr> {
     });
     search.guards.retain(|index, _| uses[index] == 1);
     search.guards
+}
+
+impl Binder<'_> {
+    /// Makes the expressions of an uncorrelated subquery that can fail read a new column of the
+    /// outer rows. Returns the column, or `None` if the subquery stays as it is.
+    pub(super) fn correlate_failures(
+        &mut self,
+        outer_rows: &mut RelationId,
+        subquery: RelationId,
+        location: Location,
+    ) -> Result<Option<ColumnId>> {
+        let relations = self.own_relations(subquery);
+        let can_fail = |id: &RelationId| {
+            let relation = &self.graph.relations[*id];
+            relation.filters.iter().any(may_fail)
+                || matches!(&relation.step, Step::Compute(values) if values.values().any(may_fail))
+        };
+        if !relations.iter().any(can_fail) {
+            return Ok(None);
+        }
+        let mut computed = Computed::new();
+        let column = self.column_for(Expr::Literal(Datum::Boolean(true)), &mut computed)?;
+        *outer_rows = self.compute(*outer_rows, computed, location)?;
+        for id in relations {
+            let relation = &mut self.graph.relations[id];
+            let mut expressions: Vec<_> = relation.filters.iter_mut().collect();
+            // The conditions of a join stay as they are, because they are its keys.
+            if let Step::Compute(values) = &mut relation.step {
+                expressions.extend(values.values_mut());
+            }
+            for expression in expressions.into_iter().filter(|expression| may_fail(expression)) {
+                *expression = only_if(Expr::Outer(column), expression.clone());
+            }
+        }
+        Ok(Some(column))
+    }
+
+    /// Returns the relations of a subquery that have no other reader, and can read the outer row.
+    fn own_relations(&self, subquery: RelationId) -> Vec<RelationId> {
+        let mut own = Vec::new();
+        let mut pending = vec![subquery];
+        while let Some(id) = pending.pop() {
+            own.push(id);
+            let relation = &self.graph.relations[id];
+            if !matches!(
+                relation.step,
+                Step::Reference(_) | Step::Recursion { .. } | Step::Over { .. }
+            ) {
+                pending.extend(&relation.inputs);
+            }
+        }
+        own
+    }
 }
 
 #[derive(Default)]
@@ -109,8 +168,8 @@ impl Search {
         if self.terms.len() == TERMS_MAX || self.terms.last() == Some(&end) {
             return;
         }
-        let is_usable = volatile_function(&term).is_none()
-            && !term.any(&|part| matches!(part, Expr::Subquery(_) | Expr::Outer(_)));
+        let is_usable =
+            volatile_function(&term).is_none() && !term.any(&|part| matches!(part, Expr::Outer(_)));
         self.terms.push(if is_usable { term } else { end });
     }
 }

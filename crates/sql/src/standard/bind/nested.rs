@@ -182,14 +182,17 @@ impl Binder<'_> {
         }
         let mut value = subquery.value.clone();
         *input = self.attach_subqueries(*input, &mut value)?;
-        let bound = self.checked_subquery(*input, subquery)?;
-        let guard = guard.filter(|guard| {
-            !bound.outer.is_empty()
-                && self.can_evaluate(guard, *input)
-                && self.may_fail(bound.relation)
-        });
-        self.subqueries[index_of(subquery)].guard.clone_from(&guard);
-        let mut joined = self.decorrelate(*input, bound.relation, &bound.outer, guard, location)?;
+        let mut bound = self.checked_subquery(*input, subquery)?;
+        let mut guard = guard.filter(|_| self.may_fail(bound.relation));
+        let condition = guard.as_ref().and_then(|guard| self.with_attached_values(guard));
+        let condition = condition.filter(|condition| self.can_evaluate(condition, *input));
+        if condition.is_some() && bound.outer.is_empty() {
+            bound.outer.extend(self.correlate_failures(input, bound.relation, location)?);
+        }
+        guard.take_if(|_| condition.is_none() || bound.outer.is_empty());
+        self.subqueries[index_of(subquery)].guard = guard;
+        let mut joined =
+            self.decorrelate(*input, bound.relation, &bound.outer, condition, location)?;
         let column = Expr::Resolved(bound.column);
         let result = match (subquery.kind, value) {
             (SubqueryKind::Any(operator), Some(value)) => {
@@ -207,6 +210,17 @@ impl Binder<'_> {
         *input = joined.outer;
         self.subqueries[index_of(subquery)].value = Some(result.clone());
         Ok(result)
+    }
+
+    /// Replaces the subqueries in a guard with their values. Returns `None` if one has none yet.
+    fn with_attached_values(&self, guard: &Expr) -> Option<Expr> {
+        let replaced = guard.replace(&mut |part| match part {
+            Expr::Subquery(subquery) => {
+                self.subqueries[index_of(subquery)].value.clone().map(Some).ok_or(())
+            }
+            _ => Ok(None),
+        });
+        replaced.ok()
     }
 
     fn may_fail(&self, subquery: RelationId) -> bool {
