@@ -98,8 +98,8 @@ pub enum Collation {
     Utf16,
     /// By code point, as in PostgreSQL's collation `C`.
     CodePoint,
-    /// Also by code point. In sort keys, intervals have microseconds, and NULL is the highest
-    /// element of an array.
+    /// Also by code point. Zero equals negative zero, all NaNs are equal, and NULL is the highest
+    /// element of an array. In sort keys, intervals have microseconds.
     Postgresql,
 }
 
@@ -126,7 +126,31 @@ impl Collation {
                     .find(|ordering| ordering.is_ne())
                     .unwrap_or_else(|| left.len().cmp(&right.len()))
             }
+            _ if self == Self::Postgresql && left.is_floating() && right.is_floating() => {
+                let [left, right] = [left, right].map(|value| value.as_f64().map(canonical_double));
+                left.unwrap_or_default().total_cmp(&right.unwrap_or_default())
+            }
             _ => left.cmp(right),
         }
+    }
+
+    /// Returns true if `later` replaces `current` as the result of `MAX` or `MIN`. Of equal values,
+    /// PostgreSQL returns the last, unless they have the type `CHAR`.
+    pub fn replaces_extreme(self, current: &Datum, later: &Datum, is_max: bool) -> bool {
+        match self.compare(later, current) {
+            Ordering::Equal => self == Self::Postgresql && !matches!(later, Datum::Char(_)),
+            ordering => ordering.is_gt() == is_max,
+        }
+    }
+}
+
+/// Returns 0 for negative zero, and one NaN for all. The bits are stored, so they must never change.
+pub fn canonical_double(number: f64) -> f64 {
+    if number.is_nan() {
+        f64::from_bits(0x7ff8_0000_0000_0000)
+    } else if number == 0.0 {
+        0.0
+    } else {
+        number
     }
 }

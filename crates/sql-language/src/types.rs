@@ -136,8 +136,13 @@ impl SqlType {
         self.is_json() || matches!(self, Self::Interval | Self::Uuid)
     }
 
-    /// Returns true if equal values can be written differently, as 1.5 and 1.50 are.
+    /// Returns true if equal values can be written differently, as 1.5 and 1.50 or 0 and -0 are.
     pub fn has_spellings(&self) -> bool {
+        self.has_spellings_in_keys() || self.any(&Self::is_floating)
+    }
+
+    /// Like [`has_spellings`](Self::has_spellings), except that a topic's key can be a float.
+    pub fn has_spellings_in_keys(&self) -> bool {
         self.any(&|kind| {
             kind.is_json() || matches!(kind, Self::Numeric | Self::Interval | Self::Char(0))
         })

@@ -1,6 +1,7 @@
 //! The aggregates whose result depends on the positions of values in a group's order.
 
 use crate::datum::Datum;
+use crate::rules::Collation;
 
 /// A percentile or the mode.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -49,9 +50,9 @@ impl Measure {
     }
 
     /// Computes the result from values that are sorted and not null.
-    pub(super) fn of_sorted(self, values: &[&Datum]) -> Datum {
+    pub(super) fn of_sorted(self, values: &[&Datum], collation: Collation) -> Datum {
         let Some(position) = self.position(values.len()) else {
-            let runs = values.chunk_by(|left, right| left == right);
+            let runs = values.chunk_by(|left, right| collation.compare(left, right).is_eq());
             return runs
                 .rev()
                 .max_by_key(|run| run.len())

@@ -33,7 +33,9 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     add_ranking(functions, "MEDIAN", "DOUBLE", Collation::CodePoint, |_| {
         Ok(Measure::Continuous(0.5))
     });
-    register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::ContinuousMs));
+    register_continuous(functions, Collation::CodePoint, |constants| {
+        fraction(&constants[0]).map(Measure::ContinuousMs)
+    });
     register_discrete(functions, Collation::CodePoint);
 }
 
@@ -64,18 +66,21 @@ pub(super) fn register_postgresql(functions: &mut FunctionRegistry) {
         };
         Ok((SqlType::array(inputs.arguments[0].clone()), Arc::new(array)))
     });
-    register_continuous(functions, |constants| fraction(&constants[0]).map(Measure::Continuous));
+    register_continuous(functions, Collation::Postgresql, |constants| {
+        fraction(&constants[0]).map(Measure::Continuous)
+    });
     register_discrete(functions, Collation::Postgresql);
 }
 
 fn register_continuous(
     functions: &mut FunctionRegistry,
+    collation: Collation,
     measure: fn(&[Datum]) -> Result<Measure, String>,
 ) {
     for direction in ["", ", !BOOLEAN"] {
         for kind in ["DOUBLE", "INTERVAL"] {
             let params = format!("{kind}, !DOUBLE{direction}");
-            add_ranking(functions, "PERCENTILE_CONT", &params, Collation::CodePoint, measure);
+            add_ranking(functions, "PERCENTILE_CONT", &params, collation, measure);
         }
     }
 }
@@ -133,7 +138,7 @@ fn add_ranking(
         let measure = measure(inputs.constants)?;
         let is_descending = matches!(inputs.constants.last(), Some(Datum::Boolean(true)));
         let function = Arc::new(move |values: &[Datum]| {
-            Ok(measure.of_sorted(&sorted(values, is_descending, collation)))
+            Ok(measure.of_sorted(&sorted(values, is_descending, collation), collation))
         });
         let ranking = Some(Ranking { measure, is_descending });
         Ok(nested(inputs.arguments[0].clone(), WholeGroup { function, ranking }))

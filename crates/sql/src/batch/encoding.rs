@@ -1,7 +1,7 @@
 //! Moves values between vectors and the [`stored`] encoding.
 //!
 //! Keys are stored, so their canonical form must never change. At any depth, `-0.0` becomes `0.0`,
-//! every NaN becomes [`CANONICAL_NAN`], and a decimal gets the lowest scale that holds it exactly
+//! every NaN becomes the same NaN, and a decimal gets the lowest scale that holds it exactly
 //! and is at least the scale of its type, or 0 in a `NUMERIC` or a `JSONB`. An interval becomes its
 //! length, and a `CHAR` of any length loses its padding.
 
@@ -9,10 +9,9 @@ use super::{IntegerKind, ValueRef, Vector};
 use crate::datum::{Datum, unpadded};
 use crate::interval::Interval;
 use crate::numeric;
+use crate::rules::canonical_double;
 use crate::stored::{self, tag};
 use crate::types::SqlType;
-
-const CANONICAL_NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
 
 /// Appends the same bytes as [`stored::write`].
 #[inline]
@@ -87,16 +86,6 @@ pub(crate) fn canonical(value: &Datum, kind: &SqlType) -> Datum {
             Datum::Struct(fields.collect())
         }
         _ => value.clone(),
-    }
-}
-
-pub(super) fn canonical_double(number: f64) -> f64 {
-    if number.is_nan() {
-        CANONICAL_NAN
-    } else if number == 0.0 {
-        0.0
-    } else {
-        number
     }
 }
 

@@ -16,7 +16,7 @@ mod vector;
 use std::sync::Arc;
 
 use crate::datum::Row;
-use crate::rules::Collation;
+use crate::rules::{Collation, canonical_double};
 
 pub use builder::BatchBuilder;
 pub(crate) use encoding::canonical;
@@ -139,7 +139,7 @@ impl Batch {
         for key in keys {
             let value = match self.columns[key.column].value(row) {
                 // Equal numbers must tie, so that the next key decides.
-                ValueRef::Double(number) => ValueRef::Double(encoding::canonical_double(number)),
+                ValueRef::Double(number) => ValueRef::Double(canonical_double(number)),
                 value => value,
             };
             sort_key::write(value, key.is_descending, key.has_highest_nulls, key.collation, out);

@@ -19,10 +19,9 @@
 use ottla_java::decimal::Decimal;
 
 use super::ValueRef;
-use super::encoding::canonical_double;
 use crate::datum::{Datum, unpadded};
 use crate::jsonb::Jsonb;
-use crate::rules::Collation;
+use crate::rules::{Collation, canonical_double};
 
 const END: u8 = 0;
 const LOWEST_NULL: u8 = 1;
@@ -52,6 +51,9 @@ pub(super) fn write(
     match value {
         ValueRef::Null => {}
         ValueRef::Integer(_, number) => write_integer(number, out),
+        ValueRef::Double(number) if collation == Collation::Postgresql => {
+            write_double(canonical_double(number), out);
+        }
         ValueRef::Double(number) => write_double(number, out),
         ValueRef::Decimal(number) => {
             write_decimal(itoa::Buffer::new().format(number.unscaled), number.scale.into(), out);

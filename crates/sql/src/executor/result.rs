@@ -48,8 +48,11 @@ pub(crate) fn result_sink(
     let is_view = sink.view.is_some();
     let values: Vec<_> =
         (0..plan.selected).filter(|index| is_view || !key.contains(index)).collect();
-    let encoder =
+    let mut encoder =
         SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?.with_read_back(sink);
+    if plan.fails_rows {
+        encoder = encoder.with_canonical_key(sink);
+    }
     let topic = sink.format.topic.clone();
     if sink.kind == SourceKind::Stream {
         let routing = if sink.has_key() { Routing::Producer } else { Routing::Undecided };

@@ -14,7 +14,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::read_back::checked;
 use super::source::{locate, metadata};
-use crate::batch::Batch;
+use crate::batch::{Batch, canonical};
 use crate::catalog::Source;
 use crate::datum::Row;
 use crate::dropped_rows::DropReason;
@@ -141,6 +141,12 @@ impl SinkEncoder {
             *serde =
                 windowed(CodecSerde::for_keys(Arc::clone(&self.key.codec)), sink.format.window);
         }
+        self
+    }
+
+    /// Writes 0 for -0 in keys, so that equal keys have the same bytes.
+    pub fn with_canonical_key(mut self, sink: &Source) -> Self {
+        self.key.is_canonical = sink.key().any(|column| column.kind.has_spellings());
         self
     }
 
@@ -309,6 +315,8 @@ struct ColumnWriter {
     topic: String,
     codec: CodecRef,
     columns: Vec<usize>,
+    /// Whether equal values are written in the same way.
+    is_canonical: bool,
     buffer: BytesMut,
     scratch: Row,
 }
@@ -319,6 +327,7 @@ impl ColumnWriter {
             topic: topic.to_owned(),
             codec,
             columns,
+            is_canonical: false,
             buffer: BytesMut::new(),
             scratch: Row::new(),
         }
@@ -330,6 +339,14 @@ impl ColumnWriter {
     }
 
     fn write(&mut self, batch: &Batch, row: usize) -> Result<Bytes> {
+        if self.is_canonical {
+            let columns = self.columns.iter().map(|column| &batch.columns[*column]);
+            let values: Row = columns.map(|all| canonical(&all.get(row), all.kind())).collect();
+            return self
+                .codec
+                .write(&values)
+                .map_err(|error| serialization_error(&self.topic, &error));
+        }
         // A failed write may have left a part of its row.
         self.buffer.clear();
         if self.buffer.capacity() < FREE_BYTES_MIN {

@@ -109,7 +109,9 @@ pub fn check(format: &Format, columns: &[&Column], is_unwrapped: bool) -> Result
 /// Rejects the keys whose equal values can be serialized differently: the order of a map's entries
 /// is not defined, and 1.5 equals 1.50.
 pub fn check_key(columns: &[&Column]) -> Result<()> {
-    if let Some(Column { name, kind, .. }) = columns.iter().find(|key| key.kind.has_spellings()) {
+    if let Some(Column { name, kind, .. }) =
+        columns.iter().find(|key| key.kind.has_spellings_in_keys())
+    {
         refuse!(
             FeatureNotSupported,
             "The key column `{name}` cannot have the type {kind}, whose equal values can be written \

@@ -142,7 +142,7 @@ impl ResultLayout {
     ) -> Option<Vec<usize>> {
         let is_serializable = |column: &ColumnId| {
             let kind = &graph.columns[*column].kind;
-            !kind.has_spellings() && !kind.any(&|part| matches!(part, SqlType::Map(..)))
+            !kind.has_spellings_in_keys() && !kind.any(&|part| matches!(part, SqlType::Map(..)))
         };
         if self.kind == SourceKind::Stream {
             let key = selection.partition_by.as_ref().or(keys.alternatives.first())?;

@@ -120,6 +120,35 @@ fn stored_table_keeps_its_types_and_rules() {
 }
 
 #[test]
+fn view_has_only_the_spellings_of_current_rows() {
+    for (kind, first, second) in [
+        ("numeric", "1.0", "1.000"),
+        ("interval", "24:00:00", "1 day"),
+        ("float8", "0", "-0"),
+        ("float8", "-0", "0"),
+    ] {
+        for select in [
+            "SELECT x, COUNT(*) FROM t GROUP BY x",
+            "SELECT MAX(x), SUM(DISTINCT x), ARRAY_AGG(DISTINCT x) FROM t",
+            "SELECT MODE() WITHIN GROUP (ORDER BY x), PERCENTILE_DISC(0) WITHIN GROUP (ORDER BY x) FROM t",
+        ] {
+            let mut engine =
+                engine_with(&format!("CREATE TABLE t (id int PRIMARY KEY, x {kind});"));
+            let values = format!("(1, '{first}'), (2, '{second}'), (1, '{second}')");
+            let rows = insert(&engine, &format!("INSERT INTO t VALUES {values};"));
+            let create = format!("CREATE MATERIALIZED VIEW v AS {select};");
+            let records = view_output(&run_planned(&mut engine, &create).expect("a query"), &rows);
+            let actual = select_rows(&engine, "SELECT * FROM v;", &records);
+            assert_eq!(
+                actual,
+                select_rows(&engine, &format!("{select};"), &rows),
+                "{kind}: {select}"
+            );
+        }
+    }
+}
+
+#[test]
 fn equal_primary_keys_are_one_row_with_the_later_spelling() {
     for (kind, first, second) in [
         ("numeric", "1.0", "1.000"),

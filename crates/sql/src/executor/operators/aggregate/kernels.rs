@@ -220,6 +220,47 @@ impl Kernel for DoubleSum {
     }
 }
 
+/// PostgreSQL's `SUM` of floats, which is -0 if all values are. Stores the [`DoubleSum`], and then
+/// the number of negative zeros.
+pub(crate) struct SignedSum(pub DoubleSum);
+
+impl Kernel for SignedSum {
+    type State = (Counted<ExactSum>, i64);
+
+    fn add(&self, state: &mut Self::State, arguments: &[Datum], update: Update) -> UpdateResult {
+        let (sum, negative_zeros) = state;
+        if arguments[0].as_f64().is_some_and(|number| number == 0.0 && number.is_sign_negative()) {
+            add_count(negative_zeros, update.weight);
+        }
+        self.0.add(sum, arguments, update)
+    }
+
+    fn merge(&self, (sum, negative_zeros): &mut Self::State, later: Self::State) -> UpdateResult {
+        add_count(negative_zeros, later.1);
+        self.0.merge(sum, later.0)
+    }
+
+    fn result(&self, (sum, negative_zeros): &Self::State) -> CallResult {
+        if sum.count > 0 && sum.count == *negative_zeros {
+            return convert(&Datum::Double(-0.0), &self.0.result);
+        }
+        self.0.result(sum)
+    }
+
+    fn write((sum, negative_zeros): &Self::State, out: &mut Vec<u8>) {
+        DoubleSum::write(sum, out);
+        write_varint(*negative_zeros, out);
+    }
+
+    fn read(bytes: &mut &[u8]) -> Option<Self::State> {
+        Some((DoubleSum::read(bytes)?, read_varint(bytes)?))
+    }
+
+    fn heap_bytes((sum, _): &Self::State) -> usize {
+        DoubleSum::heap_bytes(sum)
+    }
+}
+
 /// `MIN` or `MAX` of values that are only added. Stores the result.
 pub(crate) struct Extreme {
     pub is_max: bool,
@@ -264,7 +305,7 @@ impl Kernel for Extreme {
 
     fn merge(&self, extreme: &mut Datum, later: Datum) -> UpdateResult {
         if !later.is_null()
-            && (extreme.is_null() || self.prefers(self.collation.compare(&later, extreme)))
+            && (extreme.is_null() || self.collation.replaces_extreme(extreme, &later, self.is_max))
         {
             *extreme = later;
         }

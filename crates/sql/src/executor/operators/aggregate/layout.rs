@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::accumulator::{Accumulator, Accumulators, States};
 use super::decimal_sum::DecimalSum;
-use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold};
+use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold, SignedSum};
 use super::spelling::Spelling;
 use super::statistics::{DecimalStatistic, DoubleStatistic};
 use super::value_list::ValueList;
@@ -86,7 +86,8 @@ pub(crate) enum CallInput {
 pub(super) struct DistinctSet {
     pub arguments: Vec<usize>,
     pub calls: Vec<usize>,
-    /// Whether an entry also has the arguments as their first row writes them.
+    /// Whether an entry has the spellings of the arguments. Such a set has one call, because calls
+    /// with different filters see different spellings.
     pub keeps_spellings: bool,
 }
 
@@ -259,7 +260,12 @@ impl Call {
                 States::boxed(self, IntegerSum { is_average, result: result.clone() })
             }
             Function::DoubleSum { is_average } => {
-                States::boxed(self, DoubleSum { is_average, result: result.clone() })
+                let sum = DoubleSum { is_average, result: result.clone() };
+                if self.rules == Rules::Postgresql && !is_average {
+                    States::boxed(self, SignedSum(sum))
+                } else {
+                    States::boxed(self, sum)
+                }
             }
             Function::Extreme { is_max } => {
                 States::boxed(self, Extreme { is_max, collation: self.rules.collation() })
@@ -288,15 +294,14 @@ fn distinct_sets(calls: &[Call], has_spellings: impl Fn(&[usize]) -> bool) -> Ve
         if call.input != CallInput::Distinct {
             continue;
         }
-        let shared = sets.iter_mut().find(|set| {
-            set.arguments == call.arguments && set.calls.len() < CallMask::BITS as usize
-        });
         let keeps_spellings = call.function != Function::Count && has_spellings(&call.arguments);
+        let shared = sets.iter_mut().find(|set| {
+            set.arguments == call.arguments
+                && set.calls.len() < CallMask::BITS as usize
+                && !(keeps_spellings || set.keeps_spellings)
+        });
         match shared {
-            Some(set) => {
-                set.calls.push(index);
-                set.keeps_spellings |= keeps_spellings;
-            }
+            Some(set) => set.calls.push(index),
             None => {
                 let arguments = call.arguments.clone();
                 sets.push(DistinctSet { arguments, calls: vec![index], keeps_spellings });

@@ -65,7 +65,7 @@ pub(super) fn read_distinct<'a, 'b: 'a>(
     let set = layout.distinct_sets.get(usize::try_from(read_varint(bytes)?).ok()?)?;
     let calls = CallMask::try_from(read_varint(bytes)?).ok()?;
     let length = usize::try_from(read_varint(bytes)?).ok()?;
-    Some(DistinctValue { set, calls, key: bytes.split_off(..length)?, spelling: &[] })
+    Some(DistinctValue { set, calls, key: bytes.split_off(..length)? })
 }
 
 /// Divides rows by time, so that rows that are combined are either all late or all on time.

@@ -5,11 +5,12 @@
 //!
 //! | Map | Percentile | Mode |
 //! |---|---|---|
-//! | 0 | The values up to the result, by inverted sort key | Each value, by sort key |
-//! | 1 | The values after the result, by sort key | Each value, by inverted count and sort key |
-//! | 2 | The number of rows in map 0 and in map 1, under that number | Unused |
+//! | 0 | The values up to the result, by inverted full key | The counts, by sort key |
+//! | 1 | The values after the result, by full key | The counts, by inverted count and sort key |
+//! | 2 | The number of rows in map 0 and in map 1, under that number | The values, by full key |
 //!
-//! The first entries of a percentile's maps are thus the values on either side of it.
+//! The first entries of a percentile's maps are thus the values on either side of it. A full key is
+//! the sort key and the value's encoding, so a spelling such as 1.50 disappears with its last row.
 
 use ottla_streams_core::Result;
 
@@ -20,11 +21,12 @@ use crate::datum::Datum;
 use crate::executor::operator::State;
 use crate::functions::aggregate::{Measure, Ranking};
 use crate::rules::Collation;
-use crate::stored::{self, read_value};
+use crate::stored;
 
 const LOWER: usize = 0;
 const UPPER: usize = 1;
 const SIZES: usize = 2;
+const SPELLINGS: usize = 2;
 
 /// The maps of one group and call.
 pub(super) struct RankedValues<'a> {
@@ -41,24 +43,27 @@ impl RankedValues<'_> {
     pub fn add(mut self, value: &Datum, weight: i64) -> Result<()> {
         let mut key = Vec::new();
         write_sort_value(value, self.ranking.is_descending, Collation::Postgresql, &mut key);
-        let mut encoded = Vec::new();
-        stored::write(value, &mut encoded);
+        let length = key.len();
+        stored::write(value, &mut key);
+        let (sort_key, encoded) = key.split_at(length);
         if self.ranking.measure == Measure::Mode {
-            return self.add_to_mode(&key, &encoded, weight);
+            self.map(SPELLINGS).add(&key, encoded, weight)?;
+            return self.add_to_mode(sort_key, weight);
         }
         let lower_key = inverted(&key);
         let is_lower = self.map(LOWER).first()?.is_some_and(|first| lower_key >= first.key);
         if is_lower {
-            self.add_to_side(LOWER, &lower_key, &encoded, weight)
+            self.add_to_side(LOWER, &lower_key, encoded, weight)
         } else {
-            self.add_to_side(UPPER, &key, &encoded, weight)
+            self.add_to_side(UPPER, &key, encoded, weight)
         }
     }
 
     /// Returns the result. For a percentile, this first moves the boundary between the maps to it.
     pub fn result(mut self) -> Result<Datum> {
         if self.ranking.measure == Measure::Mode {
-            return self.first_value(UPPER);
+            let Some(first) = self.map(UPPER).first()? else { return Ok(Datum::Null) };
+            return self.map(SPELLINGS).first_value(&first.key[size_of::<i64>()..]);
         }
         let mut lower_rows = self.size(LOWER)?;
         let rows = lower_rows + self.size(UPPER)?;
@@ -77,11 +82,11 @@ impl RankedValues<'_> {
         Ok(position.interpolate(&value, &next))
     }
 
-    fn add_to_mode(&mut self, key: &[u8], encoded: &[u8], weight: i64) -> Result<()> {
+    fn add_to_mode(&mut self, key: &[u8], weight: i64) -> Result<()> {
         let [previous, count] = self.map(LOWER).add(key, &[], weight)?;
         let by_count = |count: i64| [&(!count).to_be_bytes(), key].concat();
-        self.map(UPPER).add(&by_count(previous), encoded, -previous)?;
-        self.map(UPPER).add(&by_count(count), encoded, count).map(drop)
+        self.map(UPPER).add(&by_count(previous), &[], -previous)?;
+        self.map(UPPER).add(&by_count(count), &[], count).map(drop)
     }
 
     fn add_to_side(&mut self, side: usize, key: &[u8], encoded: &[u8], weight: i64) -> Result<()> {
@@ -102,8 +107,7 @@ impl RankedValues<'_> {
     }
 
     fn first_value(&mut self, map: usize) -> Result<Datum> {
-        let Some(first) = self.map(map).first()? else { return Ok(Datum::Null) };
-        read_value(&mut &first.value[..]).ok_or_else(malformed)
+        self.map(map).first_value(&[])
     }
 
     fn map(&mut self, map: usize) -> ValueMap<'_> {

@@ -1,64 +1,88 @@
-//! Remembers how a group's rows write a grouping value, which the group's key does not show: the
-//! key of 1.50 is that of 1.5.
+//! Remembers how rows write a value, which its key does not show: the key of 1.50 is that of 1.5.
 
 use super::kernels::{Kernel, Update, UpdateResult, add_count};
 use crate::datum::Datum;
 use crate::functions::CallResult;
 use crate::stored::{self, read_bytes, read_value, read_varint, write_bytes, write_varint};
 
-/// Returns the earliest spelling that a row still has. Stores the number of spellings, and then
-/// for each the number of its rows and the encoded value with its length.
-pub(crate) struct Spelling {
-    pub has_retractions: bool,
-}
+/// The encodings that rows have for equal values, earliest first. Stores their number, and then for
+/// each the number of its rows and the encoding with its length.
+#[derive(Default)]
+pub(crate) struct Spellings(Vec<(i64, Vec<u8>)>);
 
-impl Spelling {
-    fn count(&self, spellings: &mut Vec<(i64, Vec<u8>)>, encoded: Vec<u8>, weight: i64) {
-        let is_wanted = self.has_retractions || spellings.is_empty();
-        match spellings.iter_mut().find(|(_, other)| *other == encoded) {
+impl Spellings {
+    pub fn add(&mut self, encoded: &[u8], weight: i64) {
+        match self.0.iter_mut().find(|(_, other)| other == encoded) {
             Some((count, _)) => add_count(count, weight),
-            None if is_wanted => spellings.push((weight, encoded)),
-            None => {}
+            None => self.0.push((weight, encoded.to_vec())),
         }
-        spellings.retain(|(count, _)| *count > 0);
-    }
-}
-
-impl Kernel for Spelling {
-    type State = Vec<(i64, Vec<u8>)>;
-
-    fn add(&self, state: &mut Self::State, arguments: &[Datum], update: Update) -> UpdateResult {
-        if self.has_retractions || state.is_empty() {
-            let mut encoded = Vec::new();
-            stored::write(&arguments[0], &mut encoded);
-            self.count(state, encoded, update.weight);
-        }
-        Ok(())
+        self.0.retain(|(count, _)| *count > 0);
     }
 
-    fn merge(&self, state: &mut Self::State, later: Self::State) -> UpdateResult {
-        later.into_iter().for_each(|(count, encoded)| self.count(state, encoded, count));
-        Ok(())
+    /// Returns the earliest spelling that a row still has.
+    pub fn first(&self) -> Option<&[u8]> {
+        self.0.first().map(|(_, encoded)| &encoded[..])
     }
 
-    fn result(&self, state: &Self::State) -> CallResult {
-        Ok(state.first().and_then(|(_, encoded)| read_value(&mut &encoded[..])).unwrap_or_default())
-    }
-
-    fn write(state: &Self::State, out: &mut Vec<u8>) {
-        write_varint(state.len() as i64, out);
-        for (count, encoded) in state {
+    pub fn write(&self, out: &mut Vec<u8>) {
+        write_varint(self.0.len() as i64, out);
+        for (count, encoded) in &self.0 {
             write_varint(*count, out);
             write_bytes(encoded, out);
         }
     }
 
-    fn read(bytes: &mut &[u8]) -> Option<Self::State> {
-        let spellings = 0..read_varint(bytes)?;
-        spellings.map(|_| Some((read_varint(bytes)?, read_bytes(bytes)?.to_vec()))).collect()
+    pub fn read(bytes: &mut &[u8]) -> Option<Self> {
+        let spellings = (0..read_varint(bytes)?)
+            .map(|_| Some((read_varint(bytes)?, read_bytes(bytes)?.to_vec())));
+        spellings.collect::<Option<_>>().map(Self)
+    }
+}
+
+/// Computes a grouping column. Stores its [`Spellings`].
+pub(crate) struct Spelling {
+    pub has_retractions: bool,
+}
+
+impl Spelling {
+    /// Returns true if no later row can change the result.
+    fn is_final(&self, state: &Spellings) -> bool {
+        !self.has_retractions && state.first().is_some()
+    }
+}
+
+impl Kernel for Spelling {
+    type State = Spellings;
+
+    fn add(&self, state: &mut Spellings, arguments: &[Datum], update: Update) -> UpdateResult {
+        if !self.is_final(state) {
+            let mut encoded = Vec::new();
+            stored::write(&arguments[0], &mut encoded);
+            state.add(&encoded, update.weight);
+        }
+        Ok(())
     }
 
-    fn heap_bytes(state: &Self::State) -> usize {
-        super::capacity_bytes(state) + state.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
+    fn merge(&self, state: &mut Spellings, later: Spellings) -> UpdateResult {
+        if !self.is_final(state) {
+            later.0.iter().for_each(|(count, encoded)| state.add(encoded, *count));
+        }
+        Ok(())
+    }
+
+    fn result(&self, state: &Spellings) -> CallResult {
+        Ok(state.first().and_then(|mut encoded| read_value(&mut encoded)).unwrap_or_default())
+    }
+
+    fn write(state: &Spellings, out: &mut Vec<u8>) {
+        state.write(out);
+    }
+
+    fn read(bytes: &mut &[u8]) -> Option<Spellings> {
+        Spellings::read(bytes)
+    }
+
+    fn heap_bytes(Spellings(all): &Spellings) -> usize {
+        super::capacity_bytes(all) + all.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
     }
 }

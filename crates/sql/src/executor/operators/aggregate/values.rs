@@ -4,8 +4,8 @@
 //! as a varint. A [`DistinctSet`] uses the map of its first call.
 //!
 //! - `DISTINCT` maps the arguments, encoded as a key, to one varint for each call of the set: the
-//!   number of rows that pass the call's filter. Over a stream, the number stops at 1. The
-//!   arguments' spelling follows if the set keeps it.
+//!   number of rows that pass the call's filter. Over a stream, the number stops at 1. A set
+//!   that keeps spellings has the arguments' [`Spellings`] instead.
 //! - `MIN` and `MAX` map a value's sort key to the number of rows as a varint, then the value.
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use ottla_streams_core::Result;
 
 use super::kernels::add_count;
 use super::layout::{CallMask, DistinctSet};
+use super::spelling::Spellings;
 use super::{malformed, prefix};
 use crate::batch::write_sort_value;
 use crate::datum::{Datum, Row};
@@ -30,8 +31,6 @@ pub(super) struct DistinctValue<'a> {
     pub set: &'a DistinctSet,
     pub calls: CallMask,
     pub key: &'a [u8],
-    /// The encoded arguments if the set keeps their spelling, and otherwise empty.
-    pub spelling: &'a [u8],
 }
 
 /// An entry of a map that counts values.
@@ -48,7 +47,7 @@ impl<'a> DistinctValue<'a> {
             let count = read_varint(&mut counts).ok_or_else(malformed)?;
             calls |= CallMask::from(count > 0) << position;
         }
-        Ok(Self { set, calls, key, spelling: counts })
+        Ok(Self { set, calls, key })
     }
 }
 
@@ -116,20 +115,37 @@ impl ValueMap<'_> {
             has_rows |= count > 0;
             write_varint(count, entry);
         }
-        let spelling = counts.unwrap_or(value.spelling);
-        entry.extend_from_slice(spelling);
         if changed_calls != 0 {
-            let mut encoded = if spelling.is_empty() { value.key } else { spelling };
-            arguments.clear();
-            for _ in &value.set.arguments {
-                arguments.push(read_value(&mut encoded).ok_or_else(malformed)?);
-            }
+            read_arguments(value.key, arguments)?;
         }
         let entry = has_rows.then_some(&entry[..]);
         if entry != stored {
             maps.put(self.state, name, value.key, entry)?;
         }
         Ok(changed_calls)
+    }
+
+    /// Counts one spelling of a distinct value. Returns the spellings that stand for the value
+    /// before and after.
+    pub fn add_spelling(
+        self,
+        key: &[u8],
+        spelling: &[u8],
+        weight: i64,
+    ) -> Result<[Option<Vec<u8>>; 2]> {
+        let Values { maps, count_max, name, entry, .. } = self.values;
+        let mut spellings = match maps.value(self.state, name, key)? {
+            Some(_) if *count_max == 1 => return Ok([None, None]),
+            Some(mut stored) => Spellings::read(&mut stored).ok_or_else(malformed)?,
+            None => Spellings::default(),
+        };
+        let before = spellings.first().map(<[u8]>::to_vec);
+        spellings.add(spelling, weight);
+        let after = spellings.first().map(<[u8]>::to_vec);
+        entry.clear();
+        spellings.write(entry);
+        maps.put(self.state, name, key, after.is_some().then_some(entry))?;
+        Ok([before, after])
     }
 
     /// Counts an argument of `MIN` or `MAX`. See [`Call::sorted_order`](super::layout::Call).
@@ -181,10 +197,10 @@ impl ValueMap<'_> {
         Ok(Some(Counted { key: key.to_vec(), count, value: entry.to_vec() }))
     }
 
-    /// Returns the result of `MIN` or `MAX`.
-    pub fn first_sorted(self) -> Result<Datum> {
+    /// Returns the first value whose key is at least `from`, or NULL.
+    pub fn first_value(self, from: &[u8]) -> Result<Datum> {
         let Values { maps, name, .. } = self.values;
-        let Some((_, mut entry)) = maps.first(self.state, name, &[])? else {
+        let Some((_, mut entry)) = maps.first(self.state, name, from)? else {
             return Ok(Datum::Null);
         };
         read_varint(&mut entry).and_then(|_| read_value(&mut entry)).ok_or_else(malformed)
@@ -199,4 +215,13 @@ impl ValueMap<'_> {
         }
         Ok(entries)
     }
+}
+
+/// Replaces `arguments` with the encoded values.
+pub(super) fn read_arguments(mut encoded: &[u8], arguments: &mut Row) -> Result<()> {
+    arguments.clear();
+    while !encoded.is_empty() {
+        arguments.push(read_value(&mut encoded).ok_or_else(malformed)?);
+    }
+    Ok(())
 }

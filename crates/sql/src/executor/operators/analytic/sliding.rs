@@ -144,7 +144,7 @@ fn extremes(
             }
             let value = column.get(row);
             let is_beaten = |(_, other): &mut (usize, Datum)| {
-                Collation::Postgresql.compare(&value, other).is_gt() == is_max
+                Collation::Postgresql.replaces_extreme(other, &value, is_max)
             };
             while candidates.pop_back_if(is_beaten).is_some() {}
             candidates.push_back((position, value));

@@ -10,7 +10,8 @@ use crate::executor::operator::Context;
 use crate::executor::operators::aggregate::accumulator::Assignment;
 use crate::executor::operators::aggregate::kernels::{Update, add_count};
 use crate::executor::operators::aggregate::layout::CallInput;
-use crate::executor::operators::aggregate::values::DistinctValue;
+use crate::executor::operators::aggregate::spelling::Spellings;
+use crate::executor::operators::aggregate::values::{DistinctValue, read_arguments};
 use crate::executor::operators::aggregate::{InputKind, malformed, partial};
 
 impl Groups {
@@ -77,18 +78,21 @@ impl Groups {
             }
         }
         let mut key = Vec::new();
+        let mut spelling = Vec::new();
         for set in &layout.distinct_sets {
             for &Assignment { row, slot, update } in &assignments {
                 let calls = layout.accepting_calls(set, batch, row);
-                if calls != 0 {
-                    key.clear();
-                    batch.write_key(row, &set.arguments, &mut key);
-                    let length = key.len();
-                    if set.keeps_spellings {
-                        batch.write_columns(row, &set.arguments, &mut key);
-                    }
-                    let (key, spelling) = key.split_at(length);
-                    let value = DistinctValue { set, calls, key, spelling };
+                if calls == 0 {
+                    continue;
+                }
+                key.clear();
+                batch.write_key(row, &set.arguments, &mut key);
+                if set.keeps_spellings {
+                    spelling.clear();
+                    batch.write_columns(row, &set.arguments, &mut spelling);
+                    self.add_spelling(context, slot, set.calls[0], [&key, &spelling], update)?;
+                } else {
+                    let value = DistinctValue { set, calls, key: &key };
                     self.add_distinct(context, slot, value, update)?;
                 }
             }
@@ -162,11 +166,17 @@ impl Groups {
                 if page.is_empty() {
                     break;
                 }
-                for (key, counts) in &page {
-                    let value = DistinctValue::from_entry(set, key, counts)?;
+                for (key, entry) in &page {
                     let update = Update { weight: 1, order: self.sequence };
                     self.sequence += 1;
-                    self.add_distinct(context, target, value, update)?;
+                    if set.keeps_spellings {
+                        let spellings = Spellings::read(&mut &entry[..]).ok_or_else(malformed)?;
+                        let spelling = spellings.first().ok_or_else(malformed)?;
+                        self.add_spelling(context, target, set.calls[0], [key, spelling], update)?;
+                    } else {
+                        let value = DistinctValue::from_entry(set, key, entry)?;
+                        self.add_distinct(context, target, value, update)?;
+                    }
                 }
             }
         }
@@ -178,6 +188,29 @@ impl Groups {
         let group = &mut self.groups[slot];
         add_count(&mut group.rows, weight);
         group.time = group.time.max(time);
+    }
+
+    /// Adds a distinct value that has spellings. The call sees one spelling that a row still has.
+    fn add_spelling(
+        &mut self,
+        context: &mut dyn Context,
+        slot: usize,
+        call: usize,
+        [key, spelling]: [&[u8]; 2],
+        update: Update,
+    ) -> Result<()> {
+        let map = self.values.map(context, self.keys.key(slot), call);
+        let [before, after] = map.add_spelling(key, spelling, update.weight)?;
+        if before == after {
+            return Ok(());
+        }
+        for (spelling, weight) in [(before, -1), (after, 1)] {
+            let Some(spelling) = spelling else { continue };
+            read_arguments(&spelling, &mut self.arguments)?;
+            let update = Update { weight, ..update };
+            self.accumulators[call].add(context, slot, &self.arguments, update);
+        }
+        Ok(())
     }
 
     fn add_distinct(

@@ -127,7 +127,7 @@ impl Groups {
         for index in 0..self.layout.calls.len() {
             let result = match self.layout.calls[index].input {
                 CallInput::Sorted { .. } => {
-                    self.values.map(context, self.keys.key(slot), index).first_sorted()?
+                    self.values.map(context, self.keys.key(slot), index).first_value(&[])?
                 }
                 CallInput::Ranked(ranking) => {
                     self.ranked(context, slot, index, ranking).result()?
