@@ -6,7 +6,7 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper, Result};
 
-const KEYWORDS: [&str; 109] = [
+const KEYWORDS: [&str; 110] = [
     "ALL",
     "AND",
     "ARRAY",
@@ -42,6 +42,7 @@ const KEYWORDS: [&str; 109] = [
     "EXTENDED",
     "FILTER",
     "FINAL",
+    "FLUSH",
     "FOR SYSTEM_TIME AS OF",
     "FROM",
     "FULL",

@@ -31,6 +31,8 @@ pub(crate) struct Session {
     properties: BTreeMap<String, String>,
     /// Offset of the last command. Later statements wait for it, whichever server handles them.
     command_offset: Option<i64>,
+    /// The server's description of the session's writes, which later queries must see.
+    writes: Option<Json>,
     /// The running query's warnings, which are still printed after Ctrl-C has canceled it.
     warnings: QueryWarnings,
 }
@@ -46,6 +48,7 @@ impl Session {
             variables: arguments.variables.iter().cloned().collect(),
             properties: arguments.properties.iter().cloned().collect(),
             command_offset: None,
+            writes: None,
             warnings: QueryWarnings::default(),
         }
     }
@@ -54,6 +57,7 @@ impl Session {
     pub fn switch_server(&mut self, url: &str) {
         url.trim_end_matches('/').clone_into(&mut self.server.url);
         self.command_offset = None;
+        self.writes = None;
     }
 
     fn body(&self, statement: &str) -> Json {
@@ -65,6 +69,7 @@ impl Session {
         if let Some(command) = self.command_offset {
             members.push(("commandSequenceNumber".to_owned(), Json::Number(command.to_string())));
         }
+        members.extend(self.writes.clone().map(|writes| ("writes".to_owned(), writes)));
         Json::Object(members)
     }
 
@@ -152,8 +157,16 @@ impl Session {
     }
 
     async fn send(&mut self, statement: &str) -> Result<(), ShellError> {
-        let response = self.execute(statement).await?;
-        let entities = response.elements();
+        let path = format!("/ksql?writes=true&{}", language_parameter());
+        let body = self.body(statement);
+        let response = request_json(&self.server, Method::POST, &path, Some(&body)).await?;
+        let mut entities = response.elements();
+        if let [others @ .., last] = entities
+            && let Some(writes) = last.get("writes")
+        {
+            self.writes = Some(writes.clone());
+            entities = others;
+        }
         let offset = |entity: &Json| entity.get("commandSequenceNumber")?.as_i64();
         self.command_offset = entities.iter().rev().find_map(offset).or(self.command_offset);
         entities.iter().try_for_each(|entity| self.output.write_entity(entity))

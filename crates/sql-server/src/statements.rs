@@ -21,6 +21,7 @@ mod statistics;
 mod topics;
 mod undeclared;
 mod views;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use crate::error::{ApiError, BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, SERVE
 use crate::json::{object, text};
 use crate::keys;
 use crate::rights::{self, Action, Rights, Scope};
+use crate::select;
 use crate::server::Server;
 pub(crate) use access::check_readable;
 use audit::Change;
@@ -50,8 +52,8 @@ pub(crate) use session::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session, chec
 /// How long to wait for the command in a request's `commandSequenceNumber`.
 const COMMAND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Executes a request's statements. Returns one entity per statement, except for `INSERT … VALUES`
-/// and session statements.
+/// Executes a request's statements. Returns one entity per statement, except for `INSERT … VALUES`,
+/// `FLUSH` and session statements.
 pub(crate) async fn run(
     server: &Arc<Server>,
     statements: &str,
@@ -287,6 +289,12 @@ async fn execute(
         Parsed::Request(request, statement) => match request {
             Request::Pause(_) | Request::Resume(_) | Request::AlterSystem(..) => {
                 Some(distribute::run(server, command, session, dry_run_engine).await?)
+            }
+            Request::Flush => {
+                select::flush(server, session)
+                    .await
+                    .map_err(|error| error.in_statement(statement))?;
+                None
             }
             Request::Print(_) => {
                 return Err(ApiError {

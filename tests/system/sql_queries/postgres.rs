@@ -44,7 +44,7 @@ impl Session {
     }
 
     #[track_caller]
-    fn assert_fails(&mut self, statements: &str, part: &str) {
+    pub fn assert_fails(&mut self, statements: &str, part: &str) {
         let error = self.run(statements).expect_err(statements);
         assert!(error.contains(part), "{statements}: {error:?}");
     }

@@ -2,6 +2,7 @@
 
 mod event_time;
 mod failed_rows;
+mod flush;
 mod generated;
 mod lifecycle;
 mod monitoring;

@@ -113,6 +113,7 @@ fn listings() -> Vec<Case> {
         Case::listing("SHOW PROPERTIES;", "bootstrap.servers", &[(Alter, CLUSTER)]),
         Case::new("SHOW TABLES;", &[]),
         Case::new("SHOW TYPES;", &[]),
+        Case::new("FLUSH;", &[]),
         Case::new("DESCRIBE FUNCTION abs;", &[]),
         Case::new("DESCRIBE alpha EXTENDED;", &[(Describe, ALPHA)]),
         Case::new("DESCRIBE totals EXTENDED;", &[(Describe, TOTALS)]),

@@ -84,6 +84,8 @@ pub enum Request {
     Pause(Option<String>),
     /// `RESUME queryId | ALL`
     Resume(Option<String>),
+    /// `FLUSH`
+    Flush,
     /// `ALTER SYSTEM 'key' = 'value'`
     AlterSystem(String, String),
     /// `CREATE SOURCE | SINK CONNECTOR name WITH (…)`
@@ -132,6 +134,7 @@ impl Request {
             | Self::Describe { .. }
             | Self::DescribeFunction(_)
             | Self::DescribeConnector(_)
+            | Self::Flush
             | Self::Print(_) => true,
             Self::Pause(_)
             | Self::Resume(_)
@@ -208,6 +211,10 @@ impl Parser<'_> {
             "RESUME" => {
                 self.next();
                 Request::Resume(self.query_id()?)
+            }
+            "FLUSH" => {
+                self.next();
+                Request::Flush
             }
             "ALTER" if self.is_keyword(1, "SYSTEM") => {
                 self.position += 2;

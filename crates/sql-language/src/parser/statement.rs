@@ -23,6 +23,7 @@ pub const STATEMENTS: &[&str] = &[
     "DESCRIBE",
     "DROP",
     "EXPLAIN",
+    "FLUSH",
     "INSERT",
     "LIST",
     "PAUSE",

@@ -1,6 +1,6 @@
 //! Classifies the SQL server's statements by their effects, and names them as PostgreSQL does.
 
-use ottla_sql::parser::request::Command;
+use ottla_sql::parser::request::{Command, Request};
 use ottla_sql::parser::syntax::Statement;
 
 /// The effect of a statement.
@@ -27,6 +27,7 @@ impl Effect {
                 | Statement::Assert(_) => Self::Session,
                 _ => Self::Write,
             },
+            Command::Request(Request::Flush, _) => Self::Session,
             Command::Request(request, _) if request.only_reads() => Self::Rows,
             _ => Self::Write,
         }

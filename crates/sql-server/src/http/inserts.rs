@@ -184,7 +184,7 @@ impl InsertStream {
             let capacity = self.in_flight.remaining_capacity();
             tokio::select! {
                 biased;
-                Some(outcome) = self.in_flight.next() => return Some(self.encode_ack(outcome)),
+                Some(outcome) = self.in_flight.next() => return Some(self.encode_ack(outcome.map(drop))),
                 rows = self.rows.next(capacity), if !self.is_input_finished && capacity > 0 => match rows {
                     Ok(rows) if !rows.is_empty() => self.insert(rows).await,
                     Ok(_) => self.is_input_finished = true,

@@ -16,6 +16,7 @@ use super::{
     App, cluster, inserts, json_response, media_types, metrics, queries, respond, status, websocket,
 };
 use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND};
+use crate::json::{object, text};
 use crate::rights::{self, Action, Rights};
 use crate::select::output::Extras;
 use crate::statements::audit::Change;
@@ -53,10 +54,15 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         (Method::GET, ["is_valid_property", key]) => status::is_valid_property(&app.config, key),
         (Method::POST, ["ksql"]) => {
             let server = app.server().await?;
+            let returns_writes = is_set(&request, "writes");
             let body = body(request).await?;
             let statements = statement(&body, "ksql")?;
             let session = session.with_body(&body, "streamsProperties", &server.config)?;
-            let entities = statements::run(server, statements, session).await?;
+            let writes = session.writes.clone();
+            let mut entities = statements::run(server, statements, session).await?;
+            if returns_writes {
+                entities.push(object([("@type", text("writes")), ("writes", writes.to_json())]));
+            }
             Ok(json_response(200, &Json::Array(entities)))
         }
         (Method::POST, ["ksql", "terminate"]) => {
@@ -147,7 +153,11 @@ fn language_parameter(request: &Request) -> Result<Option<Language>, ApiError> {
 
 /// Reads the parameters `warnings=true` and `progress=true`.
 fn requested_extras(request: &Request) -> Extras {
+    Extras { warnings: is_set(request, "warnings"), progress: is_set(request, "progress") }
+}
+
+/// Returns true if the URL has the parameter `key=true`.
+fn is_set(request: &Request, key: &str) -> bool {
     let parameters = parameters(request.uri().query().unwrap_or_default());
-    let is_set = |key: &str| parameters.iter().any(|(name, value)| name == key && value == "true");
-    Extras { warnings: is_set("warnings"), progress: is_set("progress") }
+    parameters.iter().any(|(name, value)| name == key && value == "true")
 }

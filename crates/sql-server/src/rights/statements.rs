@@ -139,6 +139,8 @@ impl Scope<'_> {
             | Request::DescribeFunction(_)
             | Request::Types
             | Request::Variables => Ok(()),
+            // It waits only for the views that the caller may see.
+            Request::Flush => Ok(()),
             Request::Describe { name, .. } if self.may_see(name) => Ok(()),
             Request::Describe { name, .. } => self.read_name(TopicName { name, is_folded: false }),
             Request::Print(print) => self.rights.require(Operation::Read, &print.topic),

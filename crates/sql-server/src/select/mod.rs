@@ -44,6 +44,7 @@ pub(crate) use undeclared::{
     find_missing_fields, infer_sources, infer_sources_for, visible_topics,
 };
 use views::AwaitedViews;
+pub(crate) use views::flush;
 use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
@@ -228,7 +229,9 @@ async fn select(
             let mut skipped = Warning::default();
             if pull.source.view.is_some() && !session.skips_forwarding {
                 let views = AwaitedViews::new(server, session, query.sources());
-                skipped = views.check_failures(server, LOOKUP_CHECK_AGE_MAX).await?;
+                let has_waited = views.wait_for_writes(server, &[]).await?;
+                let age_max = if has_waited { Duration::ZERO } else { LOOKUP_CHECK_AGE_MAX };
+                skipped = views.check_failures(server, age_max).await?;
             }
             pull::run(server, pull, text, session.clone(), skipped).await
         }

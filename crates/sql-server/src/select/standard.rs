@@ -133,6 +133,7 @@ pub(super) async fn run(
     let start = if pending.is_some() {
         Start::AfterCatchUp { is_push }
     } else {
+        wait_for_writes(server, &views, &query.topics, is_push).await?;
         let reader = Reader::open(server, &query.topics, &query.ranges, &query.config, is_push);
         Start::Now(Box::new(reader.await?))
     };
@@ -172,6 +173,20 @@ pub(super) async fn run(
     Ok(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription: is_push })
 }
 
+/// Makes a one-time query wait for the session's writes. A subscription receives them anyway.
+async fn wait_for_writes(
+    server: &Server,
+    views: &AwaitedViews,
+    topics: &[InputTopic],
+    is_push: bool,
+) -> Result<(), ApiError> {
+    if !is_push {
+        let topics: Vec<_> = topics.iter().map(|topic| &topic.name[..]).collect();
+        views.wait_for_writes(server, &topics).await?;
+    }
+    Ok(())
+}
+
 /// Runs a query on its own thread. The allocator keeps freed memory for the thread that allocated it,
 /// and hands it to the next new thread. Queries on changing threads would each leave memory behind.
 async fn run_on_new_thread(
@@ -196,6 +211,7 @@ async fn execute(
                 while let Some(progress) = views.wait(&server).await? {
                     client.send(vec![ResultItem::Progress(progress)]).await?;
                 }
+                wait_for_writes(&server, &views, &query.topics, is_push).await?;
                 let reader =
                     Reader::open(&server, &query.topics, &query.ranges, &query.config, is_push);
                 reader.await.map_err(|error| error.to_string())?

@@ -9,11 +9,14 @@ use ottla_sql::row_error::{OnError, row_error};
 
 use super::ScanProgress;
 use super::warnings::Warning;
-use crate::error::{ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::rights::{Rights, Scope};
 use crate::server::Server;
 use crate::statements::Session;
-use crate::views::{CatchUp, RunningView, describe_failures, skip_hint, with_inputs};
+use crate::views::offsets::Offsets;
+use crate::views::{
+    self, CatchUp, FlushError, RunningView, describe_failures, obstacle, skip_hint, with_inputs,
+};
 
 /// How often a waiting query checks whether a view has been paused or has failed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -26,6 +29,23 @@ pub(super) struct AwaitedViews {
     shows_causes: bool,
     /// The session's choice for the views that have failed rows.
     on_error: OnError,
+    /// The session's writes when the query began.
+    writes: Offsets,
+}
+
+/// Executes `FLUSH`, for the running views that the caller may see.
+pub(crate) async fn flush(server: &Server, session: &Session) -> Result<(), ApiError> {
+    let rights = Rights::of(server, session)?;
+    let metastore = server.metastore();
+    let scope = rights.as_ref().map(|rights| Scope::new(rights, &metastore.engine));
+    let is_awaited = |name: &&str| {
+        RunningView::find(server, name).is_some_and(|view| view.query.state() != "PAUSED")
+            && scope.as_ref().is_none_or(|scope| scope.may_see(name))
+    };
+    let names = metastore.engine.catalog.sources.keys().map(String::as_str).filter(is_awaited);
+    let awaited = AwaitedViews::new(server, session, names);
+    let outcome = Box::pin(views::flush(server, &awaited.names)).await;
+    outcome.map_err(|error| awaited.flush_error("FLUSH cannot finish.", error))
 }
 
 impl AwaitedViews {
@@ -36,7 +56,8 @@ impl AwaitedViews {
     ) -> Self {
         let names = with_inputs(server, names);
         let shows_causes = names.is_empty() || may_see_causes(server, session, &names);
-        Self { names, shows_causes, on_error: session.on_error(&server.metastore().engine) }
+        let on_error = session.on_error(&server.metastore().engine);
+        Self { names, shows_causes, on_error, writes: session.writes.offsets() }
     }
 
     /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
@@ -75,6 +96,31 @@ impl AwaitedViews {
             }
         }
         Ok(None)
+    }
+
+    /// Waits until the views, and the `topics` that the query reads, show the session's writes.
+    /// Returns false if they are already known to.
+    pub async fn wait_for_writes(
+        &self,
+        server: &Server,
+        topics: &[&str],
+    ) -> Result<bool, ApiError> {
+        if self.writes.is_empty() {
+            return Ok(false);
+        }
+        let waiting = views::wait_for_writes(server, &self.names, topics, self.writes.clone());
+        let summary = "The query would miss rows that this session has written.";
+        Box::pin(waiting).await.map_err(|error| self.flush_error(summary, error))
+    }
+
+    fn flush_error(&self, summary: &str, error: FlushError) -> ApiError {
+        let cause = match error {
+            FlushError::Cluster(error) => return error.into(),
+            FlushError::Blocked(_) if !self.shows_causes => HIDDEN_CAUSE.to_owned(),
+            FlushError::Blocked(cause) => cause,
+        };
+        ApiError::new(BAD_REQUEST, format!("{summary} {cause}"))
+            .with_state(SqlState::ObjectNotInPrerequisiteState)
     }
 
     /// Fails if a view has had failed rows at most `age_max` ago, unless the view or the session skips
@@ -196,21 +242,5 @@ pub(super) fn watch_definitions(
             }
         }
         std::future::pending().await
-    }
-}
-
-/// Returns why a view makes no progress.
-fn obstacle(view: &RunningView) -> Option<String> {
-    let name = &view.name;
-    // The console's masks find the cause by the words before it, and hide the rest of the line.
-    let cause = view.query.cause().unwrap_or_default().replace('\n', " ");
-    match view.query.state() {
-        "PAUSED" if cause.is_empty() => Some(format!(
-            "The view {name} is paused. Continue it with RESUME {};",
-            ottla_sql::parser::quoted(name)
-        )),
-        "PAUSED" => Some(format!("The view {name} is paused: {cause}")),
-        "ERROR" => Some(format!("The view {name} has failed: {cause}")),
-        _ => None,
     }
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::ProducerRecord;
-use ottla_client::producer::Delivery;
+use ottla_client::producer::{Delivery, RecordMetadata};
 use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Expr, Statement};
 
+use super::writes::Writes;
 use super::{Session, is_session_statement};
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
 use crate::rights::{Action, Rights, Scope};
@@ -63,13 +64,13 @@ impl InFlight {
 
     /// Waits for the oldest record's outcome, or returns `None` if the queue is empty. This method
     /// is cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(), ApiError>> {
-        if let Ok(delivery) = self.0.front_mut()? {
-            let written = delivery.await;
-            self.0.pop_front();
-            return Some(written.map(drop).map_err(ApiError::from));
-        }
-        self.0.pop_front().map(|error| error.map(drop))
+    pub async fn next(&mut self) -> Option<Result<RecordMetadata, ApiError>> {
+        let outcome = match self.0.front_mut()? {
+            Ok(delivery) => delivery.await.map_err(ApiError::from),
+            Err(error) => Err(error.clone()),
+        };
+        self.0.pop_front();
+        Some(outcome)
     }
 }
 
@@ -112,6 +113,7 @@ pub(super) async fn run(
     parsed: Vec<Parsed>,
     mut session: Session,
 ) -> Result<(), ApiError> {
+    let writes = session.writes.clone();
     let owned_server = Arc::clone(server);
     let make = move || {
         let metastore = owned_server.metastore();
@@ -154,7 +156,7 @@ pub(super) async fn run(
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
     let (records, texts): (Vec<_>, Vec<_>) = made?.into_iter().unzip();
-    let InsertOutcome { written, failure } = produce(server, records).await;
+    let InsertOutcome { written, failure } = produce(server, &writes, records).await;
     let Some((index, mut error)) = failure else {
         return Ok(());
     };
@@ -200,13 +202,13 @@ pub(crate) async fn write_rows(
         (Vec::new(), Some(ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}"))))
     });
     let rejection = rejection.map(|error| (records.len(), error));
-    let InsertOutcome { written, failure } = produce(server, records).await;
+    let InsertOutcome { written, failure } = produce(server, &session.writes, records).await;
     InsertOutcome { written, failure: failure.or(rejection) }
 }
 
 /// Produces records, and finishes those of one topic before it starts on another. After a failure,
 /// this function waits for the records in flight, so that the outcome shows which were written.
-async fn produce(server: &Server, records: Vec<InsertedRecord>) -> InsertOutcome {
+async fn produce(server: &Server, writes: &Writes, records: Vec<InsertedRecord>) -> InsertOutcome {
     let mut records = records.into_iter().peekable();
     let mut in_flight = InFlight::default();
     let mut topic = None;
@@ -224,10 +226,13 @@ async fn produce(server: &Server, records: Vec<InsertedRecord>) -> InsertOutcome
             continue;
         }
         match in_flight.next().await {
-            Some(Ok(())) => match written.last_mut() {
-                Some(last) if last.end == finished => last.end += 1,
-                _ => written.push(finished..finished + 1),
-            },
+            Some(Ok(record)) => {
+                writes.add(record.partition, record.offset);
+                match written.last_mut() {
+                    Some(last) if last.end == finished => last.end += 1,
+                    _ => written.push(finished..finished + 1),
+                }
+            }
             Some(Err(error)) => failure = failure.or(Some((finished, error))),
             None => break,
         }

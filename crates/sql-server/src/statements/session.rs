@@ -25,6 +25,7 @@ use ottla_sql::stored::{read_row, write_row};
 use ottla_sql::types::Column;
 use ottla_sql::undeclared::InferredSource;
 
+use super::writes::Writes;
 use crate::config::{SqlConfig, strip_streams_prefix};
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT};
 use crate::overrides;
@@ -49,6 +50,8 @@ pub(crate) struct Session {
     pub variables: HashMap<String, String>,
     /// Offset of a command that must be applied before the request runs.
     pub command_offset: Option<i64>,
+    /// The records that a `SELECT` must see.
+    pub writes: Writes,
     /// Whether the request involves only this server.
     pub skips_forwarding: bool,
     /// Partitions that a forwarded pull query reads, or `None` for all.
@@ -145,6 +148,10 @@ impl Session {
         let variables = body.get("sessionVariables").map_or(&[][..], Json::members).iter();
         session.variables = variables.map(|(name, value)| (name.clone(), text(value))).collect();
         session.command_offset = body.get("commandSequenceNumber").and_then(Json::as_i64);
+        if let Some(writes) = body.get("writes") {
+            session.writes = Writes::from_json(writes)
+                .ok_or_else(|| ApiError::new(BAD_REQUEST, "The field 'writes' is invalid"))?;
+        }
         let request_property = |key: &str| body.get("requestProperties")?.get(key).map(text);
         session.skips_forwarding =
             request_property(SKIPS_FORWARDING).is_some_and(|value| value == "true");

@@ -17,7 +17,7 @@ use crate::select::ScanProgress;
 use crate::server::Server;
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// Waits for the views that `view` reads, and then for the view itself.
 pub(super) async fn wait(server: &Server, view: &RunningView) -> Result<(), Error> {
@@ -54,41 +54,80 @@ async fn wait_for_one(
     report: &(impl Fn(ScanProgress) + Sync),
 ) -> Result<(), Error> {
     let admin = &server.admin;
-    let query = &view.query.query;
-    let sources = offsets::partitions(admin, &query.source_topics).await?;
+    let sources = offsets::partitions(admin, &view.query.query.source_topics).await?;
     let starts = offsets::starts(admin, &sources).await?;
-    let mut ends = offsets::stable_ends(admin, &sources).await?;
+    let ends = offsets::stable_ends(admin, &sources).await?;
     let total = offsets::distance(&starts, &ends);
+    let report = |remaining| report(ScanProgress { read: total - remaining, total });
+    wait_for_sources(server, view, ends, &report).await?;
+    wait_for_results(server, view, &|_| {}).await
+}
+
+/// Waits until the view has read its sources up to `ends`. Like the following functions, it passes
+/// the number of offsets that it still awaits to `report`.
+pub(super) async fn wait_for_sources(
+    server: &Server,
+    view: &RunningView,
+    mut ends: Offsets,
+    report: &(impl Fn(i64) + Sync),
+) -> Result<(), Error> {
+    let admin = &server.admin;
+    let sources: Vec<_> = ends.keys().cloned().collect();
     let mut backoff = Backoff::default();
     loop {
-        let remaining =
-            offsets::distance(&offsets::positions(admin, query, &sources).await?, &ends);
-        report(ScanProgress { read: total - remaining, total });
+        let positions = offsets::positions(admin, &view.query.query, &sources).await?;
+        let remaining = offsets::distance(&positions, &ends);
+        report(remaining);
         if remaining == 0 {
-            break;
+            return Ok(());
         }
         backoff.sleep().await;
-        // A topic that has been recreated may never reach its old end.
-        for (partition, current) in offsets::high_watermarks(admin, &sources).await? {
-            ends.entry(partition).and_modify(|end| *end = current.min(*end));
-        }
+        ends = offsets::reachable(admin, &ends).await?;
     }
+}
+
+/// Waits until the view's topic shows the effect of the source records that the view has read.
+pub(super) async fn wait_for_results(
+    server: &Server,
+    view: &RunningView,
+    report: &(impl Fn(i64) + Sync),
+) -> Result<(), Error> {
+    let admin = &server.admin;
+    let query = &view.query.query;
     let shuffles = shuffle_partitions(server, view).await?;
     for _ in 0..query.monitor.shuffle_depth {
         let ends = write_barriers(server, &shuffles).await?;
-        let mut backoff = Backoff::default();
-        while offsets::distance(&offsets::positions(admin, query, &shuffles).await?, &ends) > 0 {
-            backoff.sleep().await;
-        }
+        wait_until_reached(|| offsets::positions(admin, query, &shuffles), &ends, report).await?;
     }
     // The offsets of a transaction can become visible before its records.
     let results = offsets::partitions(admin, &[&query.sink_topic]).await?;
-    let ends = offsets::high_watermarks(admin, &results).await?;
+    wait_until_stable(server, &offsets::high_watermarks(admin, &results).await?, report).await
+}
+
+/// Waits until no open transaction hides a record before `ends`.
+pub(super) async fn wait_until_stable(
+    server: &Server,
+    ends: &Offsets,
+    report: &(impl Fn(i64) + Sync),
+) -> Result<(), Error> {
+    let partitions: Vec<_> = ends.keys().cloned().collect();
+    wait_until_reached(|| offsets::stable_ends(&server.admin, &partitions), ends, report).await
+}
+
+async fn wait_until_reached<F: Future<Output = Result<Offsets, Error>>>(
+    positions: impl Fn() -> F,
+    ends: &Offsets,
+    report: &(impl Fn(i64) + Sync),
+) -> Result<(), Error> {
     let mut backoff = Backoff::default();
-    while offsets::distance(&offsets::stable_ends(admin, &results).await?, &ends) > 0 {
+    loop {
+        let remaining = offsets::distance(&positions().await?, ends);
+        report(remaining);
+        if remaining == 0 {
+            return Ok(());
+        }
         backoff.sleep().await;
     }
-    Ok(())
 }
 
 /// Returns the partitions of the view's repartition topics, once the query has created them.

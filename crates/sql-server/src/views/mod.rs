@@ -6,6 +6,7 @@
 mod catch_up;
 mod disk;
 mod failures;
+mod flush;
 pub(crate) mod offsets;
 mod progress;
 mod retention;
@@ -27,6 +28,7 @@ use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
 use failures::FailureCounts;
 pub(crate) use failures::{describe_failures, skip_hint};
+pub(crate) use flush::{FlushError, flush, wait_for_writes};
 pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
 pub(crate) use retention::lost_records;
@@ -53,6 +55,8 @@ pub(crate) struct ViewState {
     pub resumed_without_progress: Notify,
     pub catch_up: watch::Sender<CatchUp>,
     is_followed: AtomicBool,
+    /// The offsets of direct and indirect sources whose effect the view is known to show.
+    shown: Mutex<offsets::Offsets>,
     /// Why the view may have missed records, apart from the gaps in its input.
     omission: Mutex<Option<String>>,
     /// The loss of the view's topic, if the last check found one.
@@ -80,6 +84,10 @@ impl RunningView {
 
     pub fn has_caught_up(&self) -> bool {
         *self.query.view.catch_up.borrow() == CatchUp::Done
+    }
+
+    fn reads(&self, topic: &str) -> bool {
+        self.query.query.source_topics.iter().any(|source| **source == *topic)
     }
 
     /// Returns why the view itself may have missed records or tombstones.
@@ -143,6 +151,22 @@ pub(crate) fn with_inputs<'n>(
         }
     }
     ordered
+}
+
+/// Returns why a view makes no progress.
+pub(crate) fn obstacle(view: &RunningView) -> Option<String> {
+    let name = &view.name;
+    // The console's masks find the cause by the words before it, and hide the rest of the line.
+    let cause = view.query.cause().unwrap_or_default().replace('\n', " ");
+    match view.query.state() {
+        "PAUSED" if cause.is_empty() => Some(format!(
+            "The view {name} is paused. Continue it with RESUME {};",
+            ottla_sql::parser::quoted(name)
+        )),
+        "PAUSED" => Some(format!("The view {name} is paused: {cause}")),
+        "ERROR" => Some(format!("The view {name} has failed: {cause}")),
+        _ => None,
+    }
 }
 
 /// Starts to follow the views that are new.

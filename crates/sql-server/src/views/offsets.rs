@@ -44,6 +44,15 @@ pub(crate) async fn high_watermarks(
     list(admin, partitions, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await
 }
 
+/// Lowers `ends` to the high watermarks, because a recreated topic may never reach its old end.
+pub(super) async fn reachable(admin: &Admin, ends: &Offsets) -> Result<Offsets, Error> {
+    let mut current = high_watermarks(admin, &Vec::from_iter(ends.keys().cloned())).await?;
+    for (partition, end) in &mut current {
+        *end = ends[partition].min(*end);
+    }
+    Ok(current)
+}
+
 async fn list(
     admin: &Admin,
     partitions: &[TopicPartition],

@@ -10,6 +10,7 @@ use tokio::runtime::Runtime;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry};
+use crate::sql_queries::postgres::POSTGRES_PORT;
 use crate::sql_queries::server::SQL_PORT;
 
 pub struct Platform {
@@ -32,7 +33,11 @@ impl Platform {
         let start = |number: u16| {
             let setup = cluster.setup(1);
             let address = SocketAddrV4::new(*setup.address().ip(), SQL_PORT + number);
-            let settings = format!("bootstrap.servers={bootstrap}\nksql.streams.state.dir=state\n");
+            let postgres = SocketAddrV4::new(*address.ip(), POSTGRES_PORT + number);
+            let settings = format!(
+                "bootstrap.servers={bootstrap}\nksql.streams.state.dir=state\n\
+                 ottla.sql.postgres.listener={postgres}\n"
+            );
             let directory = setup.directory().join(format!("sql-{number}"));
             let mut server = Service::sql(&directory, address, &settings);
             server.start();
@@ -97,6 +102,15 @@ impl Platform {
 
     /// Writes records in a transaction that is aborted.
     pub fn produce_aborted(&self, records: impl Iterator<Item = ProducerRecord>) {
+        self.produce_aborted_after(records, || {});
+    }
+
+    /// Like [`produce_aborted`](Self::produce_aborted), and calls `meanwhile` before the abort.
+    pub fn produce_aborted_after(
+        &self,
+        records: impl Iterator<Item = ProducerRecord>,
+        meanwhile: impl FnOnce(),
+    ) {
         let config = ProducerConfig {
             transactional_id: Some("aborted".to_owned()),
             ..ProducerConfig::new(&self.cluster.bootstrap())
@@ -106,6 +120,7 @@ impl Platform {
             producer.init_transactions().await.expect("the coordinator is available");
             producer.begin_transaction().expect("no transaction is open");
             send(&producer, records).await;
+            meanwhile();
             producer.abort_transaction().await.expect("the transaction is aborted");
         });
     }

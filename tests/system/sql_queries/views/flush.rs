@@ -1,0 +1,65 @@
+//! Reading a session's own writes, and `FLUSH`.
+
+use ottla_client::ProducerRecord;
+
+use super::platform::Platform;
+use crate::sql_queries::postgres::Session;
+
+const DEFINITIONS: &str = "
+    CREATE STREAM orders (item STRING, n INT)
+      WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='DELIMITED', PARTITIONS=3);
+    CREATE MATERIALIZED VIEW totals AS SELECT item, SUM(n) AS n FROM orders GROUP BY item;
+    CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM totals;";
+const INSERT: &str = "INSERT INTO orders VALUES ('a', 1), ('b', 1);";
+
+#[test]
+fn a_session_reads_its_own_writes_and_flush_waits_for_those_of_others() {
+    let platform = Platform::start(1, 2);
+    platform.run(DEFINITIONS);
+    let mut session = Session::connect(&platform.servers[0]);
+    for round in 1..=5 {
+        session.rows(INSERT);
+        assert_eq!(session.rows("SELECT n FROM totals WHERE item = 'a';"), [round.to_string()]);
+        assert_eq!(session.rows("SELECT n FROM total;"), [(2 * round).to_string()]);
+    }
+    assert_eq!(platform.rows(&format!("{INSERT} SELECT n FROM total;")), ["12"]);
+    platform.produce_lines("orders", 1, ["c,8".to_owned()].into_iter());
+    assert_eq!(session.rows("FLUSH; SELECT n FROM total;"), ["20"]);
+
+    // A paused view blocks only the waits for records that it has not read.
+    session.rows(&format!("{INSERT} FLUSH; PAUSE totals;"));
+    platform.produce_lines("orders", 1, ["c,8".to_owned()].into_iter());
+    assert_eq!(session.rows("SELECT n FROM total;"), ["22"]);
+    session.assert_fails("FLUSH;", "TOTALS is paused");
+    session.assert_fails(&format!("{INSERT} SELECT n FROM total;"), "C55000");
+    assert_eq!(session.rows("SELECT COUNT(*) FROM orders;"), ["18"]);
+    assert_eq!(platform.rows("SELECT n FROM total;"), ["22"]);
+    assert_eq!(session.rows("RESUME totals; SELECT n FROM total;"), ["32"]);
+}
+
+#[test]
+fn a_read_waits_for_a_transaction_that_hides_the_sessions_write() {
+    let platform = Platform::start(1, 1);
+    platform.run(DEFINITIONS);
+    let open = (0..3).map(|index| ProducerRecord::new("orders", "c,8").with_partition(index));
+    let mut session = Session::connect(&platform.servers[0]);
+    platform.produce_aborted_after(open, || {
+        session.rows(&format!("{INSERT} SET statement_timeout = 1000;"));
+        session.assert_fails("SELECT COUNT(*) FROM orders;", "statement timeout");
+        session.assert_fails("SELECT n FROM total;", "statement timeout");
+    });
+    let select = "RESET statement_timeout; SELECT COUNT(*) FROM orders; SELECT n FROM total;";
+    assert_eq!(session.rows(select), ["2", "2"]);
+}
+
+#[test]
+fn a_session_reads_its_writes_to_a_table_that_was_created_again() {
+    let platform = Platform::start(1, 1);
+    let mut session = Session::connect(&platform.servers[0]);
+    let create = "CREATE TABLE t (id int PRIMARY KEY);
+                  CREATE MATERIALIZED VIEW v AS SELECT COUNT(*) FROM t;";
+    session
+        .rows(&format!("{create} INSERT INTO t VALUES (1), (2), (3); DROP VIEW v; DROP TABLE t;"));
+    assert_eq!(session.rows(&format!("{create} SELECT COUNT(*) FROM v WHERE count > 0;")), ["0"]);
+    assert_eq!(session.rows("INSERT INTO t VALUES (1); SELECT * FROM v;"), ["1"]);
+}
