@@ -30,7 +30,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--report", type=Path, default=Path("target/postgres-answers.txt"), help="default: %(default)s")
     parser.add_argument("--only", action="append", default=[], help="a regression file, or a benchmark's query; can be repeated")
     parser.add_argument("--seconds", type=float, default=180, help="how long to generate queries; default: %(default)s")
-    parser.add_argument("--large-group", action="store_true", help="begin `views` with a round that has a group of 100,000 rows")
+    parser.add_argument("--large-group", action="store_true", help="begin `views` with a group of 100,000 rows in each format")
     parser.add_argument("--seed", type=int, default=os.environ.get("OTTLA_TEST_SEED", random.randrange(1 << 32)))
     parser.add_argument("--timeout", type=float, default=60, help="seconds for one of Ottla's statements; default: %(default)s")
     arguments = parser.parse_args()

@@ -18,8 +18,6 @@ FORMATS = ["JSON", "AVRO", "PROTOBUF"]
 ROWS = 12
 CHANGES = 5
 LARGE_GROUP_ROWS = 100_000
-# A view reports a failed row only when it has lasted three seconds.
-SETTLE_SECONDS = 12
 CATCH_UP_SECONDS = 600
 POLL_SECONDS = 0.2
 UNSUPPORTED = "0A000"
@@ -95,8 +93,9 @@ class Round:
             self.check_views()
         self.drop()
 
-    def run_large(self) -> None:
+    def run_large(self, value_format: str) -> None:
         """Retracts the extremes of one large group, and moves rows out of it."""
+        self.format = value_format
         self.create_table("k INT, n NUMERIC, f FLOAT8, t TEXT")
         self.session.prepare(f"SELECT SETSEED({self.rng.random()})")
         values = "i, 0, (RANDOM() * 1e6)::NUMERIC(12, 3), EXP(RANDOM() * 40), MD5(RANDOM()::TEXT)"
@@ -110,6 +109,10 @@ class Round:
             f"SELECT id, f FROM {self.table} ORDER BY f, id LIMIT 5",
         ]
         self.create_views([View("large", query) for query in queries])
+        # A read would wait too, but its time is limited.
+        deadline = time.monotonic() + CATCH_UP_SECONDS
+        while not self.is_self_check and self.has_lag() and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
         self.check_views()
         for self.step, order in enumerate(["f", "t DESC"], 1):
             numbers = self.session.prepare(f"SELECT id FROM {self.table} WHERE k = 0 ORDER BY {order} LIMIT 20").rows
@@ -264,9 +267,6 @@ class Round:
                 self.record(view.shape, sql, Outcome.REFUSED if is_refusal else Outcome.DIFFERENT, "no view", Answer(), answer)
 
     def check_views(self) -> None:
-        deadline = time.monotonic() + CATCH_UP_SECONDS
-        while not self.is_self_check and self.has_lag() and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
         for view in self.views.copy():
             answer = self.check(view, f"SELECT * FROM {view.name}", view.query, view.query)
             view.keys = sorted({*view.keys, *(row[0] for row in answer.rows if row[0] is not None)})
@@ -291,9 +291,8 @@ class Round:
         reference, subject = self.session.reference, self.session.subject
         own = subject.execute(own_sql)
         expected = own if view.shape == "own" else execute(reference, reference_sql)
-        deadline = time.monotonic() + SETTLE_SECONDS
-        while not (is_same := self.is_same(actual := subject.execute(read), own)) and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
+        actual = subject.execute(read)
+        is_same = self.is_same(actual, own)
         if view.shape == "own":
             outcome, reason = (Outcome.REFUSED if own.state else Outcome.EQUAL), ""
         else:
@@ -311,7 +310,7 @@ class Round:
         if outcome == Outcome.CRASHED:
             raise RoundError
         if not is_same:
-            # Each further check would wait in vain.
+            # Each further check would repeat the difference.
             self.views.remove(view)
             self.require(f"DROP VIEW {view.name}")
         return actual
@@ -376,11 +375,12 @@ def run(session: Session, seed: int, seconds: float, *, has_large_group: bool) -
     counts: dict[str, Counter[str]] = {}
     deadline = time.monotonic() + seconds
     rounds = 0
-    while rounds == 0 or time.monotonic() < deadline:
+    large_formats = FORMATS if has_large_group else []
+    while rounds <= len(large_formats) or time.monotonic() < deadline:
         current = Round(session, seed + rounds, counts)
         try:
-            if has_large_group and rounds == 0:
-                current.run_large()
+            if rounds < len(large_formats):
+                current.run_large(large_formats[rounds])
             else:
                 current.run()
         except RoundError:
