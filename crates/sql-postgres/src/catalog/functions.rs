@@ -13,11 +13,10 @@ use crate::types::WireType;
 
 /// Catalog queries call these functions for objects and properties that Ottla does not have, so they
 /// return NULL.
-const ABSENT: [&str; 11] = [
+const ABSENT: [&str; 10] = [
     "COL_DESCRIPTION",
     "OBJ_DESCRIPTION",
     "PG_GET_CONSTRAINTDEF",
-    "PG_GET_EXPR",
     "PG_GET_INDEXDEF",
     "PG_GET_RULEDEF",
     "PG_GET_SERIAL_SEQUENCE",
@@ -54,6 +53,12 @@ pub(super) fn register(
 ) {
     for name in ABSENT.into_iter().filter(|_| reads_catalog) {
         registry.add_lenient(name, "ANY...", "STRING", |_| Ok(Datum::Null));
+    }
+    if reads_catalog {
+        // The catalog holds each expression as its text.
+        registry.add_lenient("PG_GET_EXPR", "ANY, ANY...", "STRING", |arguments| {
+            Ok(arguments[0].as_str().map_or(Datum::Null, Datum::string))
+        });
     }
     for name in VISIBILITY {
         registry.add_strict(name, "ANY", "BOOLEAN", |_| Ok(Datum::Boolean(true)));

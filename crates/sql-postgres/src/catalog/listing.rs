@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_sql::datum::Datum;
 use ottla_sql::names::shown;
 use ottla_sql::parser::syntax::{
-    Expr, FromBody, FromSource, Location, NamedQuery, Query, SelectItem, SourceKind,
+    ColumnRule, Expr, FromBody, FromSource, Location, NamedQuery, Query, SelectItem, SourceKind,
 };
-use ottla_sql::parser::tokenize;
+use ottla_sql::parser::{TokenKind, tokenize};
 use ottla_sql::types::{Column, ColumnRole, SqlType};
 use ottla_sql_server::connection::{Connection, Snapshot};
 use twox_hash::XxHash3_64;
@@ -32,8 +32,8 @@ pub(super) struct Relation {
     kind: &'static str,
     is_writable: bool,
     has_primary_key: bool,
-    /// Whether each column is `NOT NULL`, if a statement has said so.
-    required: Vec<bool>,
+    /// The rule for each column, if a statement has given them.
+    rules: Vec<ColumnRule>,
     /// Whether the columns depend on the records of a topic.
     needs_sample: bool,
     columns: Vec<Column>,
@@ -58,7 +58,7 @@ impl Listing {
             listing.add(Relation {
                 is_writable: !source.is_read_only,
                 has_primary_key: !is_view && source.kind == SourceKind::Table,
-                required: source.rules.iter().flatten().map(|rule| rule.is_required).collect(),
+                rules: source.rules.clone().unwrap_or_default(),
                 definition: snapshot
                     .statement(&source.name)
                     .filter(|_| is_view)
@@ -162,17 +162,25 @@ impl Listing {
             oid: i32,
             number: i32,
             is_required: bool,
+            default: Option<&'r str>,
             column: &'r Column,
         }
         let all = self.relations.iter().flat_map(|(oid, relation)| {
             relation.columns.iter().zip(1..).map(|(column, number)| {
+                let rule = relation.rules.get(number as usize - 1);
+                let default = rule.and_then(|rule| rule.default.as_deref());
                 let is_required = relation.has_primary_key && column.role == ColumnRole::Key
-                    || relation.required.get(number as usize - 1) == Some(&true);
-                Attribute { oid: *oid, number, is_required, column }
+                    || rule.is_some_and(|rule| rule.is_required);
+                Attribute { oid: *oid, number, is_required, default, column }
             })
         });
         let types = all.clone().map(|attribute| WireType::from_sql(&attribute.column.kind));
+        let defaults = all.clone().map(|attribute| {
+            let shown = attribute.default.map(|text| default_text(text, &attribute.column.kind));
+            shown.map_or(Datum::Null, Datum::string)
+        });
         Table::default()
+            .column("default_text", SqlType::String, defaults)
             .integers("relation", all.clone().map(|attribute| attribute.oid))
             .integers("number", all.clone().map(|attribute| attribute.number))
             .strings("name", all.clone().map(|attribute| &attribute.column.name))
@@ -191,7 +199,7 @@ impl Relation {
             kind,
             is_writable: false,
             has_primary_key: false,
-            required: Vec::new(),
+            rules: Vec::new(),
             needs_sample: false,
             columns: Vec::new(),
             definition: None,
@@ -204,6 +212,35 @@ fn view_query(statement: &str) -> Option<String> {
     let tokens = tokenize(statement).ok()?;
     let keyword = tokens.iter().find(|token| token.text.eq_ignore_ascii_case("AS"))?;
     Some(format!("{};", statement[keyword.bytes.1..].trim().trim_end_matches(';')))
+}
+
+/// Returns a column's default as PostgreSQL shows a constant or a call: a string has the column's
+/// type, and functions and booleans are in lowercase. Anything else stays as it was written.
+fn default_text(written: &str, kind: &SqlType) -> String {
+    let Ok(tokens) = tokenize(written) else { return written.to_owned() };
+    let mut text = written.to_owned();
+    for (index, token) in tokens.iter().enumerate() {
+        let next = tokens.get(index + 1).map(|next| &next.kind);
+        let (start, end) = token.bytes;
+        match &token.kind {
+            TokenKind::Text(_) if end - start == written.len() => {
+                return format!("{written}::{}", WireType::from_sql(kind).title(-1));
+            }
+            TokenKind::Word(word)
+                if word.starts_with("CURRENT_") || word.starts_with("LOCALTIME") =>
+            {
+                text[start..end].make_ascii_uppercase();
+            }
+            TokenKind::Word(word)
+                if matches!(&word[..], "TRUE" | "FALSE")
+                    || matches!(next, Some(TokenKind::Symbol("("))) =>
+            {
+                text[start..end].make_ascii_lowercase();
+            }
+            _ => {}
+        }
+    }
+    text
 }
 
 /// Returns every type and its array type.

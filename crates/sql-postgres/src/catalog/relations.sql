@@ -26,9 +26,13 @@ CREATE VIEW pg_class AS
 CREATE VIEW pg_attribute AS
   SELECT relation AS attrelid, name AS attname, type_oid AS atttypid, -1 AS attstattarget, type_length AS attlen,
     number AS attnum, modifier AS atttypmod, 'p' AS attstorage, '' AS attcompression, is_required AS attnotnull,
-    FALSE AS atthasdef, '' AS attidentity, '' AS attgenerated, FALSE AS attisdropped, TRUE AS attislocal,
+    default_text IS NOT NULL AS atthasdef, '' AS attidentity, '' AS attgenerated, FALSE AS attisdropped, TRUE AS attislocal,
     0 AS attcollation, NULL::TEXT[] AS attacl, NULL::TEXT[] AS attoptions, NULL::TEXT[] AS attfdwoptions
   FROM ottla_catalog_columns;
+
+CREATE VIEW pg_attrdef AS
+  SELECT relation + number AS oid, relation AS adrelid, number AS adnum, default_text AS adbin
+  FROM ottla_catalog_columns WHERE default_text IS NOT NULL;
 
 CREATE VIEW pg_type AS
   SELECT oid, name AS typname, 11 AS typnamespace, 10 AS typowner, length AS typlen, 'b' AS typtype,
@@ -68,7 +72,7 @@ CREATE VIEW `INFORMATION_SCHEMA.VIEWS` AS
 
 CREATE VIEW `INFORMATION_SCHEMA.COLUMNS` AS
   SELECT current_database() AS table_catalog, 'public' AS table_schema, r.name AS table_name, c.name AS column_name,
-    c.number AS ordinal_position, NULL::TEXT AS column_default,
+    c.number AS ordinal_position, c.default_text AS column_default,
     CASE WHEN c.is_required THEN 'NO' ELSE 'YES' END AS is_nullable,
     CASE WHEN t.element = 0 THEN format_type(t.oid, -1) ELSE 'ARRAY' END AS data_type,
     CASE WHEN t.name = 'bpchar' AND c.modifier > 0 THEN c.modifier - 4 END AS character_maximum_length,
@@ -95,8 +99,6 @@ CREATE VIEW `INFORMATION_SCHEMA.KEY_COLUMN_USAGE` AS
     '' AS table_schema, '' AS table_name, '' AS column_name, 0 AS ordinal_position WHERE FALSE;
 
 CREATE VIEW pg_am AS SELECT 0 AS oid, '' AS amname, '' AS amtype WHERE FALSE;
-
-CREATE VIEW pg_attrdef AS SELECT 0 AS oid, 0 AS adrelid, 0 AS adnum, '' AS adbin WHERE FALSE;
 
 CREATE VIEW pg_collation AS SELECT 0 AS oid, '' AS collname, 0 AS collnamespace WHERE FALSE;
 
