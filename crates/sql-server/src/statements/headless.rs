@@ -7,10 +7,12 @@
 //! - A stream or table keeps its columns in their order, and gains new fields at the end.
 //! - A query sees the columns with which it first ran, until its text changes.
 //!
-//! It also remembers the choices of each query, which `runs` describes.
+//! It also remembers the choices of each query, which `runs` describes, and the topics that its
+//! tables own.
 
 mod memory;
 mod runs;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,6 +81,14 @@ impl FileRun<'_> {
                 .await?;
         if let Some(statement) = statement.filter(|statement| is_session_statement(statement)) {
             return self.session.apply(statement);
+        }
+        if let Some(Statement::Create(create)) = statement
+            && let Some(table) = engine.catalog.sources.get(&create.name)
+            && table.rules.is_some()
+        {
+            let claimed =
+                tables::claim_topic(self.server, &self.memory, &self.session, table).await;
+            claimed.map_err(|error| error.in_statement(command.text()))?;
         }
         let built =
             distribute::build_command(self.server, &command, &self.session, &engine, Some(earlier))

@@ -19,6 +19,7 @@ use super::Session;
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT, FORBIDDEN_TOPIC};
 use crate::limits::{DEFAULT_RETENTION_MS, RETENTION_FROM_APPEND};
 use crate::server::Server;
+pub(super) use views::{adopt, has_own_configs};
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RETENTION: &str = "retention.ms";
@@ -71,7 +72,7 @@ pub(super) async fn ensure_topic(
         (Some(size), None) if source.view.is_some() && !has_run(plan, &existing) => {
             views::adopt(server, session, source, properties).await.map(|()| *size)
         }
-        // A queries file finds the topic of its table at each later start.
+        // A queries file has already claimed the topic of its table.
         (Some(size), None) if source.rules.is_some() && server.log.is_some() => {
             views::adopt(server, session, source, properties).await.map(|()| *size)
         }

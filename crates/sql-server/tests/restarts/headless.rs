@@ -1,4 +1,4 @@
-//! A queries file whose columns are inferred from a schema that changes between starts.
+//! A queries file whose schemas and topics change between starts.
 
 use ottla_sql::json::{object, text};
 
@@ -61,5 +61,41 @@ fn queries_keep_their_inferred_columns_and_new_queries_see_new_fields() {
     sql.wait_for("SELECT zip FROM zips;", r#"["?"]"#);
     sql.stop();
     cluster.runtime.block_on(registry.stop());
+    cluster.stop();
+}
+
+#[test]
+fn table_without_with_finds_its_own_topic_and_rejects_another_with_records() {
+    let cluster = Cluster::start();
+    let send = |topic: &str| {
+        let record = ProducerRecord::new(topic, r#"{"id":1}"#).with_key(r#"{"id":1}"#);
+        let sent = cluster.runtime.block_on(cluster.producer.send(record)).expect("accepted");
+        cluster.runtime.block_on(sent).expect("written");
+    };
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = directory.path().join("queries.sql");
+    let config = |state: &str, table: &str| {
+        std::fs::write(&file, format!("CREATE TABLE {table} (id INT PRIMARY KEY);"))
+            .expect("written");
+        let mut config = cluster.config("tables_", "http://127.0.0.1:9", state);
+        config.queries_file = Some(file.clone());
+        config
+    };
+    TestServer::new(&cluster, config("first", "own")).stop();
+    send("own");
+    let mut sql = TestServer::new(&cluster, config("second", "own"));
+    sql.wait_for("SELECT id FROM own;", "[1]");
+    sql.stop();
+
+    create(
+        &cluster,
+        NewTopic { name: "other".to_owned(), partitions: Some(1), ..NewTopic::default() },
+    );
+    send("other");
+    let server =
+        cluster.runtime.block_on(SqlServer::start(config("second", "other"))).expect("a server");
+    let error = cluster.runtime.block_on(server.load()).expect_err("foreign records");
+    assert!(error.to_string().contains("already has records"), "{error}");
+    cluster.runtime.block_on(server.stop());
     cluster.stop();
 }

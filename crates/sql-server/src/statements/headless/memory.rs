@@ -1,4 +1,5 @@
-//! Stores what a headless server has decided: inferred columns, and the choices of its queries.
+//! Stores what a headless server has decided: inferred columns, the choices of its queries, and the
+//! topics of its tables.
 //!
 //! They are kept in a compacted topic, so that they outlive the state directory and are the same on
 //! all servers. A server that may not use that topic keeps them in its state directory instead. Both
@@ -46,6 +47,15 @@ impl<'a> Memory<'a> {
     ) -> Result<Option<T>, ApiError> {
         let value = self.load().await?.entries.get(key).map(decode).transpose();
         value.map_err(|cause| self.error(&cause))
+    }
+
+    pub async fn contains(&self, key: &str) -> Result<bool, ApiError> {
+        Ok(self.load().await?.entries.contains_key(key))
+    }
+
+    /// Returns false if the decisions are only in this server's state directory.
+    pub async fn is_shared(&self) -> Result<bool, ApiError> {
+        Ok(self.load().await?.topic.is_some())
     }
 
     pub async fn set(&self, key: String, json: Json) -> Result<(), ApiError> {

@@ -44,8 +44,16 @@ pub(super) fn configs(view: &Source, properties: &Properties) -> BTreeMap<String
     configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
+/// Returns true if a table's topic has all the settings that the server gives to such a topic.
+pub(in crate::statements) async fn has_own_configs(server: &Server, table: &Source) -> bool {
+    let expected = configs(table, &Properties::new());
+    let names: Vec<_> = expected.keys().map(String::as_str).collect();
+    let actual = ottla_state_topic::configs(&server.admin, &table.format.topic, &names).await;
+    actual.is_ok_and(|actual| actual == expected)
+}
+
 /// Rejects an existing topic that has records, and gives an empty one the settings that it lacks.
-pub(super) async fn adopt(
+pub(in crate::statements) async fn adopt(
     server: &Server,
     session: &Session,
     view: &Source,
