@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_sql::datetime::client_text;
+use ottla_sql::datetime::{Zone, client_text, json_text};
 use ottla_sql::datum::{Datum, widened};
 use ottla_sql::json::Json;
 pub(crate) use ottla_sql::json::{map, number, object, text};
@@ -16,17 +16,24 @@ pub(crate) fn strings(items: impl IntoIterator<Item = impl Into<String>>) -> Jso
 /// Converts a value for a result row. Decimals become numbers, and dates and times become strings.
 #[must_use]
 pub fn datum(value: &Datum) -> Json {
-    convert(value, false)
+    convert(value, false, None)
 }
 
 /// Like [`datum`], but a JSON document is a string, because ksqlDB's clients know no such type.
-pub(crate) fn rest_datum(value: &Datum) -> Json {
-    convert(value, true)
+/// With a `zone`, an instant has the text that PostgreSQL's `TO_JSON` gives it.
+pub(crate) fn rest_datum(value: &Datum, zone: Option<&Zone>) -> Json {
+    convert(value, true, zone)
 }
 
-fn convert(value: &Datum, quotes_documents: bool) -> Json {
-    let datum = |part: &Datum| convert(part, quotes_documents);
+fn convert(value: &Datum, quotes_documents: bool, zone: Option<&Zone>) -> Json {
+    let datum = |part: &Datum| convert(part, quotes_documents, zone);
     match value {
+        Datum::Timestamptz(_) if let Some(zone) = zone => {
+            json_text(value, zone).map_or(Json::Null, text)
+        }
+        Datum::Timestamp(instant_ms) if zone.is_some() => {
+            datum(&Datum::Timestamptz(instant_ms.saturating_mul(1000)))
+        }
         Datum::Null => Json::Null,
         Datum::Boolean(value) => Json::Boolean(*value),
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => number(value),

@@ -160,6 +160,27 @@ fn form_and_inputs_decide_before_the_interface() {
         }
     }
 
+    for interface in
+        Interface::ALL.into_iter().filter(|interface| *interface != Interface::Postgres)
+    {
+        let instant = "FROM_UNIXTIME(k) AS t";
+        let has_offset = |query: String| {
+            let output = interface.run(server, &query).expect(&query);
+            assert!(output.contains("1970-01-01T00:00:00.001"), "{interface:?}: {query}: {output}");
+            output.contains(".001+00:00")
+        };
+        let is_requested = interface.requested() == POSTGRESQL;
+        assert_eq!(
+            has_offset(format!("SELECT {instant} FROM viewed;")),
+            is_requested,
+            "{interface:?}"
+        );
+        assert!(
+            !has_offset(format!("SELECT {instant} FROM s EMIT CHANGES LIMIT 1;")),
+            "{interface:?}"
+        );
+    }
+
     let target = "CREATE STREAM target (k INT KEY, v INT) \
                   WITH (KAFKA_TOPIC='target', VALUE_FORMAT='JSON', PARTITIONS=1);";
     server.run(target).expect("the stream is created");

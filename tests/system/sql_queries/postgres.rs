@@ -88,6 +88,13 @@ fn table_keeps_its_rules_after_a_restart_and_owns_its_topic() {
     let mut session = Session::connect(&server);
     let rows = session.rows("INSERT INTO items (id) VALUES (1); SELECT * FROM items ORDER BY id;");
     assert_eq!(rows, ["1|new|NULL", "2|b|2024-01-01 10:00:00.123456"]);
+    let defaults = session.rows(
+        "SELECT (SELECT pg_get_expr(d.adbin, d.adrelid, true) FROM pg_attrdef d
+                 WHERE d.adrelid = a.attrelid AND d.adnum = a.attnum AND a.atthasdef)
+         FROM pg_attribute a WHERE a.attrelid = 'items'::regclass ORDER BY a.attnum;
+         SELECT column_default FROM information_schema.columns WHERE table_name = 'items' AND column_name = 'code';",
+    );
+    assert_eq!(defaults, ["NULL", "'new'::text", "NULL", "'new'::text"]);
     session.assert_fails("INSERT INTO items VALUES (3, NULL);", "C23502");
     session.assert_fails("INSERT INTO items VALUES (3, 'long');", "C22001");
     session.assert_fails("CREATE TABLE items (id int);", "C42P07");
@@ -131,7 +138,7 @@ fn time_zone_follows_transactions_and_stays_with_a_view() {
     session.assert_fails("ALTER SYSTEM 'timezone' = 'Asia/Tokyo';", "Use SET TIME ZONE");
     assert_eq!(Session::connect(&server).rows(NOON), [UTC]);
     let in_shell = server.run(&format!("SET TIME ZONE 'Asia/Tokyo'; {NOON}")).expect("valid");
-    assert!(in_shell.ends_with(",21\n"), "{in_shell}");
+    assert!(in_shell.ends_with("\n2024-01-01T21:00:00+09:00,21\n"), "{in_shell}");
 
     session.rows(
         "CREATE TABLE visits (at timestamptz); INSERT INTO visits VALUES ('2024-01-02 01:00');

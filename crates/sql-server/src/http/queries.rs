@@ -175,8 +175,13 @@ mod tests {
             RowStream::Table(receiver)
         };
         let columns = vec![Column::key("K", SqlType::String)];
-        let result =
-            QueryResult { id: "q".to_owned(), columns, rows: stream, is_subscription: false };
+        let result = QueryResult {
+            id: "q".to_owned(),
+            columns,
+            rows: stream,
+            is_subscription: false,
+            zone: None,
+        };
         let body = rows(format, result, Notices::default(), Extras::default()).await;
         let body = body.into_data_stream().skip(1);
         body.map(|piece| String::from_utf8_lossy(&piece.expect("a piece")).into()).collect().await

@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use ottla_http_server::parameters;
+use ottla_sql::datetime::Zone;
 use ottla_sql::json::Json;
 use sha1::{Digest as _, Sha1};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
@@ -130,7 +131,7 @@ async fn send(
             loop {
                 let bytes = tokio::select! {
                     items = rows.next() => match items {
-                        Some(items) => match messages(&items) {
+                        Some(items) => match messages(&items, result.zone.as_ref()) {
                             (bytes, None) => bytes,
                             (bytes, Some(end)) => {
                                 return writer.write_all(&bytes).await.map_err(disconnected).and(end);
@@ -149,15 +150,18 @@ async fn send(
 
 /// Encodes result items as frames. Also returns the outcome if the items include the end of the
 /// result.
-fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
+fn messages(items: &[ResultItem], zone: Option<&Zone>) -> (Vec<u8>, Option<Result<(), ApiError>>) {
     let mut bytes = Vec::new();
     for item in items {
         match item {
             ResultItem::Row(row) => {
-                bytes.extend(frame(TEXT, row_object(columns(row)).to_string().as_bytes()));
+                bytes.extend(frame(TEXT, row_object(columns(row, zone)).to_string().as_bytes()));
             }
             ResultItem::Deletion(row) => {
-                bytes.extend(frame(TEXT, deletion_object(columns(row)).to_string().as_bytes()));
+                bytes.extend(frame(
+                    TEXT,
+                    deletion_object(columns(row, zone)).to_string().as_bytes(),
+                ));
             }
             ResultItem::Warning(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
@@ -226,7 +230,8 @@ mod tests {
 
     #[test]
     fn deletions_are_marked() {
-        let (bytes, _) = messages(&[ResultItem::Deletion(vec![Datum::string("a"), Datum::Null])]);
+        let (bytes, _) =
+            messages(&[ResultItem::Deletion(vec![Datum::string("a"), Datum::Null])], None);
         assert_eq!(bytes, frame(TEXT, br#"{"row":{"columns":["a",null],"tombstone":true}}"#));
     }
 

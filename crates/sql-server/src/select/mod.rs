@@ -21,10 +21,12 @@ use std::time::Duration;
 use ottla_client::{Cluster, ConsumerConfig, TopicPartition};
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
+use ottla_sql::datetime::{ZONE_SETTING, Zone, session_zone};
 use ottla_sql::datum::Row;
 use ottla_sql::engine::{ResultRow, SelectPlan, ViewStores};
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Expr, Query, SelectItem, Statement};
+use ottla_sql::rules::Language;
 use ottla_sql::types::{Column, SqlType};
 use ottla_streams::StreamsConfig;
 use tokio::sync::mpsc;
@@ -128,6 +130,9 @@ pub(crate) struct QueryResult {
     pub rows: RowStream,
     /// Whether every response format must show deletions.
     pub is_subscription: bool,
+    /// The time zone in which a REST response shows instants, with their offsets. Without one, they
+    /// have ksqlDB's form, in which UTC is implied.
+    pub zone: Option<Zone>,
 }
 
 /// The streaming output of `SELECT` or `PRINT`.
@@ -163,8 +168,9 @@ pub(crate) async fn run(
     match last {
         Some(Parsed::Statement(parsed)) => match &parsed.statement {
             Statement::Select(query) => {
+                let zone = result_zone(server, query, &session)?;
                 let (result, notices) = start(server, query, &parsed.text, session).await?;
-                Ok(QueryOutput::RowStream(result, notices))
+                Ok(QueryOutput::RowStream(QueryResult { zone, ..result }, notices))
             }
             _ => Err(not_a_query(&parsed.text)),
         },
@@ -174,6 +180,23 @@ pub(crate) async fn run(
         Some(other) => Err(not_a_query(other.text())),
         None => Err(ApiError::new(BAD_REQUEST, "The request has no statement")),
     }
+}
+
+/// Returns the time zone for a query's instants, unless they must have ksqlDB's form. A client of
+/// ksqlDB can send a query in PostgreSQL's language, but selects neither that language nor a zone.
+fn result_zone(
+    server: &Server,
+    query: &Query,
+    session: &Session,
+) -> Result<Option<Zone>, ApiError> {
+    let metastore = server.metastore();
+    let requested = session.requested_language(&metastore.engine);
+    let accepts_offsets =
+        requested == Language::Postgresql || session.properties.contains_key(ZONE_SETTING);
+    if !accepts_offsets || metastore.engine.language(query, requested) == Language::Ksqldb {
+        return Ok(None);
+    }
+    session_zone(&session.properties).map(Some).map_err(|error| ApiError::new(BAD_REQUEST, error))
 }
 
 /// Starts a query whose statement is `text`.

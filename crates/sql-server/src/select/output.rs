@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_sql::SqlState;
+use ottla_sql::datetime::Zone;
 use ottla_sql::datum::Datum;
 use ottla_sql::formats::codec::{CodecRef, Layout, codec};
 use ottla_sql::formats::protobuf::client_schema;
@@ -67,6 +68,7 @@ pub(crate) struct Encoder {
     /// not wait for the next item.
     is_live: bool,
     is_subscription: bool,
+    zone: Option<Zone>,
     extras: Extras,
     notices: Notices,
     protobuf: Option<CodecRef>,
@@ -86,6 +88,7 @@ impl Encoder {
             response_format,
             is_live,
             is_subscription: result.is_subscription,
+            zone: result.zone.clone(),
             extras,
             notices,
             protobuf: None,
@@ -179,7 +182,9 @@ impl Encoder {
             };
         }
         let json = match (item, self.response_format) {
-            (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => values(row),
+            (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => {
+                values(row, self.zone.as_ref())
+            }
             // ksqlDB's clients expect no deletions in these formats.
             (ResultItem::Deletion(_), ResponseFormat::Lines | ResponseFormat::Array)
                 if !self.is_subscription =>
@@ -229,7 +234,7 @@ impl Encoder {
     }
 
     fn row_content(&self, row: &[Datum]) -> Result<RowContent, String> {
-        let Some(codec) = &self.protobuf else { return Ok(columns(row)) };
+        let Some(codec) = &self.protobuf else { return Ok(columns(row, self.zone.as_ref())) };
         let bytes = codec
             .write(row)
             .map_err(|error| format!("Cannot encode a row in Protobuf: {error}"))?;
@@ -257,8 +262,8 @@ impl Encoder {
 type RowContent = (&'static str, Json);
 
 /// Encodes a row's values as JSON.
-pub(crate) fn columns(row: &[Datum]) -> RowContent {
-    ("columns", values(row))
+pub(crate) fn columns(row: &[Datum], zone: Option<&Zone>) -> RowContent {
+    ("columns", values(row, zone))
 }
 
 pub(crate) fn row_object(content: RowContent) -> Json {
@@ -269,8 +274,8 @@ pub(crate) fn deletion_object(content: RowContent) -> Json {
     object([("row", object([content, ("tombstone", Json::Boolean(true))]))])
 }
 
-fn values(row: &[Datum]) -> Json {
-    Json::Array(row.iter().map(rest_datum).collect())
+fn values(row: &[Datum], zone: Option<&Zone>) -> Json {
+    Json::Array(row.iter().map(|value| rest_datum(value, zone)).collect())
 }
 
 #[cfg(test)]
@@ -279,7 +284,8 @@ mod tests {
 
     fn encode(response_format: ResponseFormat, rows: RowStream, items: &[ResultItem]) -> String {
         let columns = vec![Column::key("K", SqlType::String), Column::value("N", SqlType::Bigint)];
-        let result = QueryResult { id: "q".to_owned(), columns, rows, is_subscription: false };
+        let result =
+            QueryResult { id: "q".to_owned(), columns, rows, is_subscription: false, zone: None };
         let (mut encoder, mut text) = Encoder::begin(response_format, &result, Extras::default());
         items.iter().for_each(|item| text += &encoder.encode_item(item));
         text + encoder.end()
@@ -288,8 +294,13 @@ mod tests {
     #[test]
     fn progress_is_sent_only_on_request() {
         let rows = RowStream::LiveGroups(tokio::sync::mpsc::channel(1).1);
-        let result =
-            QueryResult { id: "q".to_owned(), columns: Vec::new(), rows, is_subscription: false };
+        let result = QueryResult {
+            id: "q".to_owned(),
+            columns: Vec::new(),
+            rows,
+            is_subscription: false,
+            zone: None,
+        };
         let item = ResultItem::Progress(crate::select::ScanProgress { read: 1, total: 4 });
         let encode = |progress| {
             let extras = Extras { warnings: true, progress };

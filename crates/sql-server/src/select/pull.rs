@@ -85,6 +85,7 @@ pub(super) async fn run(
         columns: query.columns.clone(),
         rows: RowStream::Table(receiver),
         is_subscription: false,
+        zone: None,
     })
 }
 

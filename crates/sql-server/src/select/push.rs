@@ -123,6 +123,7 @@ pub(super) async fn run(
         columns: query.columns,
         rows: RowStream::Live(receiver),
         is_subscription: false,
+        zone: None,
     })
 }
 

@@ -170,7 +170,13 @@ pub(super) async fn run(
             outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}").into()));
         client.end(outcome, is_push, registration).await;
     });
-    Ok(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription: is_push })
+    Ok(QueryResult {
+        id,
+        columns,
+        rows: RowStream::LiveGroups(receiver),
+        is_subscription: is_push,
+        zone: None,
+    })
 }
 
 /// Makes a one-time query wait for the session's writes. A subscription receives them anyway.
