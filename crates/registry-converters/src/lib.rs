@@ -7,6 +7,7 @@
 //! - `avro_encoder`: the Avro mapping without a registry, for files
 //! - `evolution`: registration of a source's schema after a migration
 //! - `untyped`: types for the nulls and empty arrays of an outbox payload
+//! - `zoned`: instants with microseconds
 //! - `struct_cache`: a cache for types that occur repeatedly in a schema
 //! - `options`: settings that affect the mapping
 
@@ -23,6 +24,7 @@ mod options;
 mod protobuf;
 mod struct_cache;
 mod untyped;
+mod zoned;
 
 use ottla_connect_api::convert::ConverterPlugin;
 

@@ -16,8 +16,10 @@ mod protobuf;
 use ottla_java::json::Json;
 
 pub use self::branches::{JsonShape, JsonTarget, merge_branch, select_branches};
-pub use self::logical::{LogicalType, Meaning, TimeUnit, Vocabulary};
-pub use self::protobuf::{field_parameter, wrapped_field};
+pub use self::logical::{LogicalType, Meaning, PREFERRED_CONNECT_NAME, TimeUnit, Vocabulary};
+pub use self::protobuf::{
+    ARRAY_WRAPPER, ELEMENT_WRAPPER, MAP_WRAPPER, field_parameter, nullable_field, wrapped_field,
+};
 use crate::schema::SchemaType;
 pub use crate::schema::avro::TypeId;
 
@@ -122,6 +124,10 @@ pub struct Field {
     pub has_conditional_type: bool,
     /// The index and name of the Protobuf `oneof` that contains the field.
     pub oneof: Option<(usize, String)>,
+    /// The number of a Protobuf field.
+    pub number: Option<u32>,
+    /// The earlier names of an Avro field.
+    pub aliases: Vec<String>,
 }
 
 /// Whether a value must contain a field.
@@ -227,6 +233,8 @@ impl Field {
             presence,
             has_conditional_type: false,
             oneof: None,
+            number: None,
+            aliases: Vec::new(),
         }
     }
 }

@@ -9,6 +9,7 @@ mod names;
 mod registry;
 mod sample;
 mod shape;
+mod used_fields;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use crate::schemas::Schemas;
 use crate::types::{Column, Columns};
 use names::{KEY_COLUMN, VALUE_COLUMN, own_name};
 pub use sample::Sample;
+pub(crate) use used_fields::with_used_fields;
 
 /// Maximum number of columns that a notice lists.
 const NOTICE_COLUMNS_MAX: usize = 8;
@@ -132,7 +134,7 @@ impl InferredSource {
         let (key_format, key_type) =
             match registry::key(&topic.name, &sample.keys, schemas, language)? {
                 Some(key) => key,
-                None => (FormatKind::Kafka, sample.keys.key_type()),
+                None => (FormatKind::Kafka.into(), sample.keys.key_type()),
             };
         let value = match registry::value(&topic.name, &sample.values, schemas, language)? {
             Some(value) => value,
@@ -149,7 +151,7 @@ impl InferredSource {
             columns,
             format: TopicFormat {
                 topic: topic.name.clone(),
-                key: key_format.into(),
+                key: key_format,
                 value: value.format,
                 is_key_unwrapped: true,
                 is_value_unwrapped: value.is_unwrapped,

@@ -26,7 +26,7 @@ pub const START_MS: i64 = 1_600_002_000_000;
 
 pub const SKIP: &str = "SET ottla.on_error = 'skip';";
 pub const SQL_PORT: u16 = 8088;
-const REGISTRY_PORT: u16 = 8081;
+pub const REGISTRY_PORT: u16 = 8081;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 const SETTINGS: &str = "\

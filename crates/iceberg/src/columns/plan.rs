@@ -408,6 +408,9 @@ impl<'a> Planner<'a> {
                 (SchemaType::Protobuf, Some(Meaning::Timestamp(unit))) => {
                     PlannedType::new(Primitive::Timestamptz, DecodeStep::Timestamp(unit))
                 }
+                (SchemaType::Protobuf, Some(Meaning::LocalTimestamp(unit))) => {
+                    PlannedType::new(Primitive::Timestamp, DecodeStep::Timestamp(unit))
+                }
                 _ => return None,
             },
             Kind::Array(_) | Kind::Entries(_) | Kind::Map { .. } | Kind::Union { .. } => {

@@ -34,19 +34,15 @@ fn entry(field: &FieldDescriptor) -> Option<(FieldDescriptor, FieldDescriptor)> 
 fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, RowError> {
     let descriptor = message.descriptor();
     if let Some(field) = wrapped_field(&descriptor) {
-        return read_value(&message.get_field(&field), &field, kind);
+        return read_field(message, &field, kind);
     }
     match kind {
         Type::Struct { fields } => {
-            let values = descriptor.fields().zip(fields).map(|(field, column)| {
-                if field.supports_presence() && !message.has_field(&field) {
-                    return Ok(Value::Null);
-                }
-                read_value(&message.get_field(&field), &field, &column.kind)
-            });
+            let columns = descriptor.fields().zip(fields);
+            let values = columns.map(|(field, column)| read_field(message, &field, &column.kind));
             values.collect::<Result<_, _>>().map(Value::Struct)
         }
-        Type::Primitive(Primitive::Timestamptz) => {
+        Type::Primitive(Primitive::Timestamp | Primitive::Timestamptz) => {
             micros(message).map(Value::Long).ok_or(RowError::TimestampOutOfRange)
         }
         _ => {
@@ -58,6 +54,17 @@ fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, RowError
             Ok(Value::String(String::from_utf8_lossy(&text).into_owned()))
         }
     }
+}
+
+fn read_field(
+    message: &DynamicMessage,
+    field: &FieldDescriptor,
+    kind: &Type,
+) -> Result<Value, RowError> {
+    if field.supports_presence() && !message.has_field(field) {
+        return Ok(Value::Null);
+    }
+    read_value(&message.get_field(field), field, kind)
 }
 
 fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result<Value, RowError> {
@@ -104,5 +111,5 @@ fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result
 fn micros(timestamp: &DynamicMessage) -> Option<i64> {
     let seconds = timestamp.get_field_by_name("seconds")?.as_i64()?;
     let nanos = timestamp.get_field_by_name("nanos")?.as_i32()?;
-    seconds.checked_mul(1_000_000)?.checked_add((nanos / 1000).into())
+    (i128::from(seconds) * 1_000_000 + i128::from(nanos / 1000)).try_into().ok()
 }

@@ -158,6 +158,25 @@ fn protobuf_types_become_columns() {
 }
 
 #[test]
+fn protobuf_views_keep_their_nulls_and_local_timestamps() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto"; import "confluent/meta.proto";
+        message Row {
+            OttlaArray2 a = 1;
+            google.protobuf.Timestamp t = 2
+                [(confluent.field_meta) = { params: [{ key: "connect.name", value: "io.debezium.time.MicroTimestamp" }] }];
+            message OttlaArray2 { repeated OttlaElement2 value = 1; message OttlaElement2 { optional int32 value = 1; } }
+        }"#;
+    let mut fixture = schema_fixture();
+    let prefix = fixture.register(SchemaType::Protobuf, text);
+    for body in [&b"\x0a\x06\x0a\0\x0a\x02\x08\0\x12\x03\x10\xe8\x07"[..], b"\x0a\0", b""] {
+        fixture.send_parts(&[&prefix, &[0], body]);
+    }
+    fixture.commit();
+    assert_eq!(fixture.columns(), "a [int], t timestamp");
+    assert_eq!(fixture.values(), json!([{"a": [null, 0], "t": 1}, {"a": []}, {}]));
+}
+
+#[test]
 fn json_schema_types_become_columns() {
     let mut fixture = schema_fixture();
     let schema = r##"{"type": "object", "allOf": [{"properties": {"more": {"type": "boolean"}}}], "properties": {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use indexmap::IndexMap;
+use ottla_connect_api::data::instants::ZONED_TIMESTAMP;
 use ottla_connect_api::data::repeated::Around;
 use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical, long_decimal};
 use ottla_registry::decoding::{Checked, Mismatch, VALUE_BYTES};
@@ -11,6 +12,7 @@ use ottla_registry::schema::avro::binary::{Branch, Node, Value as AvroValue};
 
 use super::Avro;
 use super::to_connect::branch_name;
+use crate::zoned;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -153,6 +155,7 @@ fn integer(schema: &Schema, number: i64) -> Option<Value> {
         SchemaType::Int32 => Value::Int32(i32::try_from(number).ok()?),
         SchemaType::Int64 if schema.is(logical::TIMESTAMP) => Value::Date(number),
         SchemaType::Int64 => Value::Int64(number),
+        SchemaType::String if schema.is(ZONED_TIMESTAMP) => zoned::value(number),
         _ => return None,
     })
 }

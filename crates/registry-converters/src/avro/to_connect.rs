@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::instants::ZONED_TIMESTAMP;
 use ottla_connect_api::data::repeated::STRUCT_ID;
 use ottla_connect_api::data::{Field, Schema, SchemaType, Struct, Value, logical, long_decimal};
 use ottla_registry::json::{Json, Members};
-use ottla_registry::model::{LogicalType, Meaning, TimeUnit};
+use ottla_registry::model::{LogicalType, Meaning, PREFERRED_CONNECT_NAME, TimeUnit};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 
 use super::{
@@ -14,6 +15,7 @@ use super::{
 };
 use crate::converter::STRUCTS_MAX;
 use crate::struct_cache::StructCache;
+use crate::zoned;
 
 /// Converts an Avro schema. `version` is its version in the subject.
 pub fn schema(
@@ -150,6 +152,12 @@ impl SchemaMapper<'_> {
                 if meaning == Some(Meaning::Timestamp(TimeUnit::Milliseconds)) =>
             {
                 Schema::logical(logical::TIMESTAMP, 0)
+            }
+            Kind::Primitive(Primitive::Long)
+                if meaning == Some(Meaning::Timestamp(TimeUnit::Microseconds))
+                    && text(attributes, PREFERRED_CONNECT_NAME) == Some(ZONED_TIMESTAMP) =>
+            {
+                zoned::schema()
             }
             Kind::Primitive(Primitive::Long) => Schema::new(SchemaType::Int64),
             Kind::Primitive(Primitive::Float) => Schema::new(SchemaType::Float32),

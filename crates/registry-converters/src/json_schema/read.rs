@@ -6,8 +6,9 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::{content_bytes, value_of_json};
 use ottla_connect_api::data::repeated::Around;
-use ottla_connect_api::data::{Schema, Struct, Value};
+use ottla_connect_api::data::{Schema, SchemaType, Struct, Value};
 use ottla_connect_api::json::Json;
+use ottla_java::decimal::Decimal;
 use ottla_registry::decoding::{Budget, TooLarge, VALUE_BYTES};
 use ottla_registry::model::{Kind, Model, TypeId, select_branches};
 
@@ -113,6 +114,15 @@ impl Reader<'_> {
             }
             (Kind::Entries(entry), Json::Array(entries), _) => {
                 self.entries(*entry, schema, entries, scope)
+            }
+            (Kind::Float64, ..) if schema.kind == SchemaType::Struct => {
+                let text = json.to_string();
+                self.spend(text.len())?;
+                let invalid = || ConnectError::data("Invalid type for a decimal");
+                let number = Decimal::parse(&text).ok_or_else(invalid)?;
+                let digits = Value::Bytes(number.unscaled.to_signed_bytes_be().into());
+                let values = vec![Value::Int32(number.scale), digits];
+                Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
             }
             (Kind::Any | Kind::Null, ..) => self.text(json),
             // Symbols can be numbers.

@@ -8,7 +8,7 @@ use ottla_connect_api::convert::value_of_json;
 use ottla_connect_api::data::repeated::STRUCT_ID;
 use ottla_connect_api::data::{Field, Schema, SchemaType};
 use ottla_connect_api::json::Json;
-use ottla_registry::model::{Kind, Model, Presence, Record, Type, TypeId};
+use ottla_registry::model::{Kind, Meaning, Model, Presence, Record, Type, TypeId};
 
 use super::{ENUM, KEY, NULL_SYMBOL, ONE_OF, VALUE};
 use crate::converter::STRUCTS_MAX;
@@ -104,6 +104,15 @@ impl Mapper<'_> {
             Kind::Int32 => Schema::new(SchemaType::Int32),
             Kind::Int64 | Kind::UInt32 | Kind::UInt64 => Schema::new(SchemaType::Int64),
             Kind::Float32 => Schema::new(SchemaType::Float32),
+            // A double would round such a number.
+            Kind::Float64
+                if matches!(declared.meaning(), Some(Meaning::Decimal { scale: None, .. })) =>
+            {
+                Schema::structure(vec![
+                    Field::new("scale", Schema::new(SchemaType::Int32)),
+                    Field::new("value", Schema::new(SchemaType::Bytes)),
+                ])
+            }
             Kind::Float64 => Schema::new(SchemaType::Float64),
             Kind::String => Schema::new(SchemaType::String),
             Kind::Bytes | Kind::Fixed(_) | Kind::ExactNumber => Schema::new(SchemaType::Bytes),

@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
+use ottla_connect_api::data::instants::{MICRO_TIME, MICRO_TIMESTAMP, ZONED_TIMESTAMP};
 use ottla_connect_api::data::repeated::Around;
 use ottla_connect_api::data::{Schema, SchemaType as Type, Struct, Value, logical, long_decimal};
+use ottla_registry::model::nullable_field;
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, ReflectMessage as _, Value as ProtobufValue,
 };
 
 use super::{NANOS_PER_MS, UNION, entry_of, wrapped};
+use crate::zoned;
 
 /// Converts a message to a struct. `scope` holds the structs that enclose its schema.
 pub(super) fn read_message(
@@ -45,14 +48,21 @@ pub(super) fn read_message(
         }
         let missing = || ConnectError::data(format!("Cannot find field with name {}", own.name));
         let field = descriptor.get_field_by_name(&own.name).ok_or_else(missing)?;
-        let is_present = !field.supports_presence() || message.has_field(&field);
-        values.push(if is_present {
-            read_value(&message.get_field(&field), &field, &own.schema, inside)?
-        } else {
-            Value::Null
-        });
+        values.push(read_field(message, &field, &own.schema, inside)?);
     }
     Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
+}
+
+fn read_field(
+    message: &DynamicMessage,
+    field: &FieldDescriptor,
+    schema: &Arc<Schema>,
+    scope: Option<&Around<'_>>,
+) -> Result<Value, ConnectError> {
+    if field.supports_presence() && !message.has_field(field) {
+        return Ok(Value::Null);
+    }
+    read_value(&message.get_field(field), field, schema, scope)
 }
 
 pub(super) fn read_value(
@@ -97,18 +107,15 @@ pub(super) fn read_value(
             };
             let pair = |entry: &ProtobufValue| {
                 let entry = entry.as_message().ok_or_else(mismatch)?;
-                let part = |field: &FieldDescriptor, schema: &Arc<Schema>| {
-                    let is_present = !field.supports_presence() || entry.has_field(field);
-                    let value = entry.get_field(field);
-                    is_present.then(|| read_value(&value, field, schema, scope)).transpose()
-                };
-                let key = part(&key_field, key)?;
-                let value = part(&value_field, element)?;
-                Ok((key.unwrap_or(Value::Null), value.unwrap_or(Value::Null)))
+                let key = read_field(entry, &key_field, key, scope)?;
+                Ok((key, read_field(entry, &value_field, element, scope)?))
             };
             Value::Map(entries.iter().map(pair).collect::<Result<_, ConnectError>>()?)
         }
         (_, ProtobufValue::Message(message), _) => match schema.kind {
+            _ if let Some(content) = nullable_field(&message.descriptor()) => {
+                read_field(message, &content, schema, scope)?
+            }
             Type::Struct => read_message(message, schema, scope)?,
             _ if wrapped(&message.descriptor()).is_some() => {
                 let field = message.descriptor().get_field_by_name("value").ok_or_else(mismatch)?;
@@ -149,7 +156,15 @@ fn logical_value(message: &DynamicMessage, schema: &Schema) -> Option<Value> {
         value.as_i64().or_else(|| value.as_i32().map(i64::from))
     };
     let ms_of_nanos = || Some(number("nanos")? / i64::from(NANOS_PER_MS));
+    let in_us = |seconds: i64| {
+        i64::try_from(i128::from(seconds) * 1_000_000 + i128::from(number("nanos")? / 1000)).ok()
+    };
+    let seconds_of_day =
+        || Some(number("hours")? * 3600 + number("minutes")? * 60 + number("seconds")?);
     Some(match schema.name.as_deref()? {
+        MICRO_TIMESTAMP => Value::Int64(in_us(number("seconds")?)?),
+        ZONED_TIMESTAMP => zoned::value(in_us(number("seconds")?)?),
+        MICRO_TIME => Value::Int64(in_us(seconds_of_day()?)?),
         logical::TIMESTAMP => {
             Value::Date(number("seconds")?.checked_mul(1000)?.checked_add(ms_of_nanos()?)?)
         }
@@ -160,8 +175,7 @@ fn logical_value(message: &DynamicMessage, schema: &Schema) -> Option<Value> {
             Value::Date(DateTime { year, month, day, ms_of_day: 0 }.to_ms())
         }
         logical::TIME => {
-            let seconds = number("hours")? * 3600 + number("minutes")? * 60 + number("seconds")?;
-            Value::Date((seconds * 1000 + ms_of_nanos()?).rem_euclid(DAY_MS))
+            Value::Date((seconds_of_day()? * 1000 + ms_of_nanos()?).rem_euclid(DAY_MS))
         }
         logical::DECIMAL => {
             let scale = number("scale")? as i32;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::instants::{MICRO_TIME, MICRO_TIMESTAMP, ZONED_TIMESTAMP};
 use ottla_connect_api::data::repeated::STRUCT_ID;
 use ottla_connect_api::data::{Field, NAME_REQUIRED, Schema, SchemaType as Type, logical};
-use ottla_registry::model::{LogicalType, Meaning, Vocabulary, field_parameter};
+use ottla_registry::model::{LogicalType, Meaning, Vocabulary, field_parameter, nullable_field};
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
@@ -14,6 +15,7 @@ use super::{
 };
 use crate::converter::STRUCTS_MAX;
 use crate::struct_cache::StructCache;
+use crate::zoned;
 
 /// Derives a map's name from the name of its entry message: `stock` for `StockEntry`.
 fn map_name(entry: &str) -> String {
@@ -209,6 +211,11 @@ impl Protobuf {
                 let parameters = own.chain(enum_type.values().map(symbol)).collect();
                 Schema { parameters, ..Schema::new(Type::String).named(name) }
             }
+            Kind::Message(message) if let Some(content) = nullable_field(&message) => {
+                let mut schema = self.field(&content, open)?;
+                schema.parameters.retain(|(name, _)| name != TAG);
+                schema
+            }
             Kind::Message(message) => match logical_schema(field, open.schema) {
                 Some(schema) => schema,
                 None => match wrapped(&message) {
@@ -229,9 +236,16 @@ fn is_in_union(field: &FieldDescriptor) -> bool {
 }
 
 /// Returns the schema of a field whose message is one of the logical types that Confluent's converter recognizes.
+/// A time has only milliseconds, unless the field's options name one of Debezium's types.
 fn logical_schema(field: &FieldDescriptor, file: &ProtobufSchema) -> Option<Schema> {
     let found = LogicalType::from_field(field, Some(file));
+    let is_named = |name| field_parameter(field, Some(file), NAME).as_deref() == Some(name);
     match found.filter(|found| found.vocabulary == Vocabulary::Protobuf)?.meaning {
+        Meaning::LocalTimestamp(_) => Some(Schema::new(Type::Int64).named(MICRO_TIMESTAMP)),
+        Meaning::Timestamp(_) if is_named(ZONED_TIMESTAMP) => Some(zoned::schema()),
+        Meaning::Time(_) if is_named(MICRO_TIME) => {
+            Some(Schema::new(Type::Int64).named(MICRO_TIME))
+        }
         Meaning::Timestamp(_) => Some(Schema::logical(logical::TIMESTAMP, 0)),
         Meaning::Date => Some(Schema::logical(logical::DATE, 0)),
         Meaning::Time(_) => Some(Schema::logical(logical::TIME, 0)),
@@ -242,6 +256,6 @@ fn logical_schema(field: &FieldDescriptor, file: &ProtobufSchema) -> Option<Sche
             schema.parameters.extend(precision);
             Some(schema)
         }
-        Meaning::LocalTimestamp(_) | Meaning::ZonedTimestamp | Meaning::Json => None,
+        Meaning::ZonedTimestamp | Meaning::Json => None,
     }
 }

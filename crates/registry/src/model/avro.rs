@@ -33,8 +33,10 @@ fn type_of(schema: &AvroSchema, id: TypeId, key: TypeId) -> Type {
         avro::Kind::Map(value) => Kind::Map { key, value: *value },
         avro::Kind::Union(branches) => Kind::union(branches.clone()),
         avro::Kind::Record(_, record) => {
-            let field =
-                |field: &avro::Field| Field::new(&field.name, field.schema, Presence::Required);
+            let field = |field: &avro::Field| Field {
+                aliases: field.aliases.clone(),
+                ..Field::new(&field.name, field.schema, Presence::Required)
+            };
             let fields = record.fields.iter().map(field).collect();
             Kind::Record(Record { fields, has_additional_members: false })
         }

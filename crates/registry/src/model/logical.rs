@@ -12,6 +12,10 @@ const UNDECLARED_PRECISION: u32 = 64;
 /// The Connect schema parameter that declares a decimal's precision.
 const PRECISION_PARAMETER: &str = "connect.decimal.precision";
 
+/// The Avro attribute that names the Connect type for Ottla's converter. `connect.name` cannot name a
+/// type with another representation, because other converters do not convert the value.
+pub const PREFERRED_CONNECT_NAME: &str = "ottla.connect.name";
+
 /// The meaning that a schema assigns to a type's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogicalType {
@@ -129,7 +133,8 @@ impl LogicalType {
     }
 
     /// Returns the logical type that Connect's converter recorded in an Avro type's attributes.
-    pub(super) fn from_avro_connect_name(attributes: &Members) -> Option<Self> {
+    #[must_use]
+    pub fn from_avro_connect_name(attributes: &Members) -> Option<Self> {
         let name = attributes.get("connect.name")?.as_text()?;
         Self::from_connect(name, |name| connect_parameter(attributes, name))
     }
@@ -161,13 +166,18 @@ impl LogicalType {
         named(message.full_name()).filter(|logical| logical.vocabulary == Vocabulary::Protobuf)
     }
 
-    /// Returns the logical type of a field's message, taking the precision and scale from the
-    /// field's options.
+    /// Returns the logical type of a field's message. The field's options give a decimal its
+    /// precision and scale, and can make a timestamp local.
     #[must_use]
     pub fn from_field(field: &FieldDescriptor, schema: Option<&ProtobufSchema>) -> Option<Self> {
         let logical = Self::from_message(field.kind().as_message()?)?;
+        let parameter = |name| field_parameter(field, schema, name);
+        if let Meaning::Timestamp(unit) = logical.meaning
+            && parameter("connect.name").as_deref() == Some("io.debezium.time.MicroTimestamp")
+        {
+            return Some(Self { meaning: Meaning::LocalTimestamp(unit), ..logical });
+        }
         Some(logical.with_digits(|| {
-            let parameter = |name| field_parameter(field, schema, name);
             let precision = parameter("precision").and_then(|text| text.parse().ok());
             (precision, parameter("scale").and_then(|text| text.parse().ok()))
         }))

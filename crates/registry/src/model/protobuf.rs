@@ -26,14 +26,47 @@ impl Model {
     }
 }
 
-/// Returns the only field of a wrapper message such as `google.protobuf.StringValue`.
+/// Name prefix for a message whose presence tells an array from NULL. A number follows it.
+pub const ARRAY_WRAPPER: &str = "OttlaArray";
+/// Like [`ARRAY_WRAPPER`], for a map.
+pub const MAP_WRAPPER: &str = "OttlaMap";
+/// Name prefix for a message that holds an element of an array or a map, or nothing for NULL.
+pub const ELEMENT_WRAPPER: &str = "OttlaElement";
+
+/// Returns the only field of a wrapper message such as `google.protobuf.StringValue`, or of a
+/// wrapper that [`nullable_field`] accepts.
 #[must_use]
 pub fn wrapped_field(message: &MessageDescriptor) -> Option<FieldDescriptor> {
     let is_wrapper = message.package_name() == "google.protobuf"
         && message.name().ends_with("Value")
         && message.fields().len() == 1;
     let field = is_wrapper.then(|| message.get_field_by_name("value")).flatten();
-    field.filter(|field| field.kind().as_message().is_none() && !field.is_list())
+    let field = field.filter(|field| field.kind().as_message().is_none() && !field.is_list());
+    field.or_else(|| nullable_field(message))
+}
+
+/// Returns the only field of a message with which a materialized view keeps a NULL that a repeated
+/// field cannot hold. The message stands for that field's value, which is NULL if it is absent.
+#[must_use]
+pub fn nullable_field(message: &MessageDescriptor) -> Option<FieldDescriptor> {
+    if !has_wrapper_name(message) || message.fields().len() != 1 {
+        return None;
+    }
+    let field = message.get_field_by_name("value")?;
+    let content = match field.kind() {
+        FieldKind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
+        kind => kind,
+    };
+    // A wrapper that contains only its own nested wrappers cannot be recursive.
+    let is_finite = content.as_message().is_none_or(|inner| {
+        !has_wrapper_name(inner) || inner.parent_message().as_ref() == Some(message)
+    });
+    (is_finite && message.parent_message().is_some()).then_some(field)
+}
+
+fn has_wrapper_name(message: &MessageDescriptor) -> bool {
+    let prefix = message.name().trim_end_matches(|last: char| last.is_ascii_digit());
+    [ARRAY_WRAPPER, MAP_WRAPPER, ELEMENT_WRAPPER].contains(&prefix)
 }
 
 /// Returns a parameter that Connect's converter recorded in a field's options.
@@ -73,22 +106,25 @@ impl Builder<'_> {
     }
 
     fn message(&mut self, message: &MessageDescriptor, logical: Option<LogicalType>) -> TypeId {
-        // A decimal's precision and scale vary from field to field.
-        let has_digits = logical.is_some_and(|logical| {
-            matches!(logical.meaning, Meaning::Decimal { scale: Some(_), .. })
+        // A decimal's digits, and whether a timestamp is local, vary from field to field.
+        let is_refined = logical.is_some_and(|logical| {
+            matches!(
+                logical.meaning,
+                Meaning::Decimal { scale: Some(_), .. } | Meaning::LocalTimestamp(_)
+            )
         });
-        if !has_digits && let Some(id) = self.named.get(message.full_name()) {
+        if !is_refined && let Some(id) = self.named.get(message.full_name()) {
             return *id;
         }
         if let Some(field) = wrapped_field(message) {
-            let branches = vec![self.add(Kind::Null), self.element(&field)];
+            let branches = vec![self.add(Kind::Null), self.field(&field).id];
             return self.add(Kind::union(branches));
         }
         let id = self.add(Kind::Any);
         self.types[id.index()].name = Some(message.full_name().to_owned());
         self.types[id.index()].logical = logical;
         self.pending.push_back((id, message.clone()));
-        if has_digits {
+        if is_refined {
             let origin = self.message(message, LogicalType::from_message(message));
             self.types[id.index()].origin = Some(origin);
         } else {
@@ -98,7 +134,7 @@ impl Builder<'_> {
     }
 
     fn record(&mut self, message: &MessageDescriptor) -> Kind {
-        // Copies of a decimal message share the first one's fields, which keeps the number of
+        // Copies of a refined message share the first one's fields, which keeps the number of
         // copies finite.
         if let Some(origin) = self.named.get(message.full_name())
             && let Kind::Record(record) = &self.types[origin.index()].kind
@@ -131,7 +167,7 @@ impl Builder<'_> {
                 oneof.name().to_owned(),
             )
         });
-        Field { oneof, ..Field::new(field.name(), id, presence) }
+        Field { oneof, number: Some(field.number()), ..Field::new(field.name(), id, presence) }
     }
 
     /// Returns the type of a field's value, or of each element if the field is repeated.

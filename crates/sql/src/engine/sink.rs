@@ -117,6 +117,7 @@ impl Engine {
         create: &CreateAs,
         format: &mut TopicFormat,
         key_has_nulls: bool,
+        representation: &str,
     ) -> Result<()> {
         let sources = &self.catalog.sources;
         let TopicFormat { topic, key, value, .. } = format;
@@ -140,11 +141,11 @@ impl Engine {
                 refuse!(
                     "The topic {topic} already exists, and PROTOBUF_NOSR records do not show whether an absent \
                      field is NULL or zero. If the topic is empty or a view created it, set \
-                     {part}_PROTOBUF_NULLABLE_REPRESENTATION='OPTIONAL'. Otherwise, first declare a stream or \
+                     {part}_PROTOBUF_NULLABLE_REPRESENTATION='{representation}'. Otherwise, first declare a stream or \
                      table over the topic, whose representation the query then uses."
                 );
             }
-            format.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+            format.properties.insert(NULLABLE.to_owned(), representation.to_owned());
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ use crate::planner::Planner;
 use crate::rules::{Language, Rules};
 use crate::standard::{self, Plan};
 use crate::types::{Column, SqlType};
+use crate::undeclared::with_used_fields;
 
 /// Starts the ID of a materialized view's query.
 pub const QUERY_PREFIX: &str = "VIEW";
@@ -261,7 +262,8 @@ impl Engine {
     fn inferred_for(&self, query: &Query) -> Vec<Arc<Source>> {
         let expanded = self.catalog.expand_views(query);
         let names = expanded.sources().filter(|name| !self.catalog.sources.contains_key(*name));
-        names.filter_map(|name| self.inferred.get(name).cloned()).collect()
+        let topics = names.filter_map(|name| self.inferred.get(name));
+        topics.map(|topic| with_used_fields(topic, &expanded)).collect()
     }
 
     fn resolve(&self, query: &Query, inferred: &[Arc<Source>]) -> ResolvedQuery {

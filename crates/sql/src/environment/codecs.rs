@@ -7,7 +7,7 @@ use ottla_streams_core::serde::SerdeRef;
 
 use super::QueryEnvironment;
 use super::serdes::{CodecSerde, windowed};
-use super::sink_codecs::with_exact_elements;
+use super::sink_codecs::checking_nulls;
 use crate::catalog::Source;
 use crate::formats::codec::{CodecRef, Layout, codec};
 use crate::formats::json_text::{InferredJsonCodec, JsonCodec};
@@ -20,14 +20,15 @@ impl QueryEnvironment {
     /// Returns the codec that writes a sink's keys, without their windows.
     pub fn sink_key_codec(&self, sink: &Source) -> Result<CodecRef> {
         let format = &sink.format;
-        let codec = self.key_codec(sink)?;
+        let codec = checking_nulls(self.key_codec(sink)?, sink, &format.key);
         Ok(self.validating(codec, &format.key, &format.topic, RecordLimits::validates_keys))
     }
 
     /// Returns the codec that writes a sink's values.
     pub fn sink_value_codec(&self, sink: &Source) -> Result<CodecRef> {
         let format = &sink.format;
-        let codec = with_exact_elements(self.omitting(self.value_codec(sink)?, sink), sink);
+        let codec =
+            checking_nulls(self.omitting(self.value_codec(sink)?, sink), sink, &format.value);
         Ok(self.validating(codec, &format.value, &format.topic, RecordLimits::validates_values))
     }
 

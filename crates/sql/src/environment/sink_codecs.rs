@@ -8,10 +8,9 @@ use super::QueryEnvironment;
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::{Codec, CodecRef};
-use crate::formats::{Format, FormatKind};
+use crate::formats::{Format, FormatKind, SCHEMA_ID};
 use crate::limits::RecordLimits;
 use crate::processing_errors::{ErrorReporter, ProcessingError};
-use crate::types::SqlType;
 
 /// A codec that fails to serialize a row if the topic's schema validation would reject it. The
 /// topic's gate then reports and skips the row.
@@ -59,56 +58,56 @@ impl Codec for OmittingCodec {
     }
 }
 
-/// A Protobuf codec that fails for a NULL element, which the format would turn into a default value.
-struct ExactElementsCodec {
-    codec: CodecRef,
-    kinds: Vec<SqlType>,
-}
+/// A Protobuf codec that fails for a NULL that its schema would turn into a default value.
+struct NullCheckingCodec(CodecRef);
 
-impl Codec for ExactElementsCodec {
+impl Codec for NullCheckingCodec {
     fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
-        if row.iter().zip(&self.kinds).any(|(value, kind)| loses_null(value, kind)) {
+        let written = self.0.write(row)?;
+        if row.iter().any(has_null) && !keep_nulls(row, &self.0.read(&written)?) {
             return Err(
-                "Protobuf has no NULL in an array or a map. Use ARRAY_REMOVE, JSON or AVRO"
+                "The Protobuf schema cannot hold a NULL of this row. Use COALESCE, or the \
+                        schema that the view generates by default"
                     .to_owned(),
             );
         }
-        self.codec.write(row)
+        Ok(written)
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {
-        self.codec.read(bytes)
+        self.0.read(bytes)
     }
 }
 
-fn loses_null(value: &Datum, kind: &SqlType) -> bool {
-    // The default of these types is not a valid value, and is read as NULL.
-    let keeps_null = |kind: &SqlType| kind.is_text_in_ksqldb() || *kind == SqlType::Numeric;
-    let is_lost =
-        |element: &Datum, kind| element.is_null() && !keeps_null(kind) || loses_null(element, kind);
-    match (value, kind) {
-        (Datum::Array(elements), SqlType::Array(kind)) => {
-            elements.iter().any(|element| is_lost(element, kind))
-        }
-        (Datum::Map(entries), SqlType::Map(_, kind)) => {
-            entries.values().any(|element| is_lost(element, kind))
-        }
-        (Datum::Struct(fields), SqlType::Struct(kinds)) => {
-            fields.iter().zip(kinds).any(|((_, field), (_, kind))| loses_null(field, kind))
-        }
-        _ => false,
+fn parts(value: &Datum) -> Vec<&Datum> {
+    match value {
+        Datum::Array(elements) => elements.iter().collect(),
+        Datum::Map(entries) => entries.values().collect(),
+        Datum::Struct(fields) => fields.iter().map(|(_, field)| field).collect(),
+        _ => Vec::new(),
     }
 }
 
-/// Makes the value codec of a view with PostgreSQL's rules reject the elements that it would change.
-pub(super) fn with_exact_elements(codec: CodecRef, sink: &Source) -> CodecRef {
-    let is_protobuf =
-        matches!(sink.format.value.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr);
-    if is_protobuf && sink.has_exact_names && sink.value().any(|column| column.kind.is_nested()) {
-        Arc::new(ExactElementsCodec {
-            codec,
-            kinds: sink.value().map(|column| column.kind.clone()).collect(),
-        })
+fn has_null(value: &Datum) -> bool {
+    value.is_null() || parts(value).into_iter().any(has_null)
+}
+
+fn keep_nulls<'d>(
+    written: impl IntoIterator<Item = &'d Datum>,
+    read: impl IntoIterator<Item = &'d Datum>,
+) -> bool {
+    written.into_iter().zip(read).all(|(written, read)| {
+        if written.is_null() { read.is_null() } else { keep_nulls(parts(written), parts(read)) }
+    })
+}
+
+/// Makes the codec of a view with PostgreSQL's rules reject the NULLs that a chosen Protobuf schema
+/// or representation would change.
+pub(super) fn checking_nulls(codec: CodecRef, sink: &Source, format: &Format) -> CodecRef {
+    let is_protobuf = matches!(format.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr);
+    let is_exact = format.has_exact_nulls() && format.property(SCHEMA_ID).is_none();
+    if is_protobuf && sink.has_exact_names && !is_exact {
+        Arc::new(NullCheckingCodec(codec))
     } else {
         codec
     }

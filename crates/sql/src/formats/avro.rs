@@ -11,15 +11,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId};
-use ottla_registry::model::{LogicalType, Meaning};
+use ottla_registry::model::{LogicalType, Meaning, PREFERRED_CONNECT_NAME};
 use ottla_registry::schema::avro::binary::TopLevelBytes;
 use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 
+use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::reader_schema::EarlierVersions;
 use super::registered::{VARIABLE_DECIMAL, datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
-use super::{Format, INFERRED_SCHEMA_ID};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
@@ -32,15 +32,18 @@ use unions::Resolution;
 /// Default name of the Avro record for values.
 pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
 
-const SCHEMA_CHANGED: &str = "The topic's schema has changed since the query inferred its columns. \
-    Run the query again, and for a view use CREATE OR REPLACE MATERIALIZED VIEW.";
-
 pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
     AvroSchema::parse(&schema.text, &schema.dependencies, false).map_err(|error| error.to_string())
 }
 
 fn meaning(schema: &AvroSchema, id: TypeId) -> Option<Meaning> {
     LogicalType::from_avro(schema.attributes(id)).map(|logical| logical.meaning)
+}
+
+/// Like [`meaning`], for PostgreSQL's `timestamp`, which is also inferred for Debezium's timestamps.
+fn local_timestamp_meaning(schema: &AvroSchema, id: TypeId) -> Option<Meaning> {
+    let named = || LogicalType::from_avro_connect_name(schema.attributes(id));
+    meaning(schema, id).or_else(|| Some(named()?.meaning))
 }
 
 /// Returns the scale if the type is a decimal.
@@ -111,7 +114,13 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
             in_microseconds("local-timestamp-micros", "io.debezium.time.MicroTimestamp")
         }
         SqlType::Timestamptz => {
-            in_microseconds("timestamp-micros", "io.debezium.time.MicroTimestamp")
+            let mut schema = in_microseconds("timestamp-micros", "io.debezium.time.MicroTimestamp");
+            // A sink would take a `MicroTimestamp` for a local time.
+            if let Json::Object(members) = &mut schema {
+                let zoned = json::text("io.debezium.time.ZonedTimestamp");
+                members.push((PREFERRED_CONNECT_NAME.to_owned(), zoned));
+            }
+            schema
         }
         SqlType::String | SqlType::Char(_) | SqlType::Interval => json::text("string"),
         SqlType::Uuid => Json::object([
@@ -180,8 +189,6 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
 struct ReaderSchema {
     schema: AvroSchema,
     resolution: Option<Arc<Resolution>>,
-    /// If the schema is later than the columns, which were inferred, the columns that it has lost.
-    lost_columns: Option<Vec<usize>>,
 }
 
 /// Codec for the `AVRO` format.
@@ -195,8 +202,6 @@ pub struct AvroCodec {
     earlier: Option<AvroSchema>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
-    /// See [`INFERRED_SCHEMA_ID`].
-    inferred_id: Option<u32>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,
 }
@@ -221,7 +226,6 @@ impl AvroCodec {
             writer,
             earlier: earlier.and_then(|schema| parse(&schema).ok()),
             write_error,
-            inferred_id: format.property(INFERRED_SCHEMA_ID).and_then(|id| id.parse().ok()),
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
@@ -232,20 +236,11 @@ impl AvroCodec {
         if let Some(reader) = readers.get(&id) {
             return Ok(reader.clone());
         }
-        let registered = find(&*self.schemas, id)?;
-        let schema = parse(&registered)?;
+        let schema = parse(&find(&*self.schemas, id)?)?;
         let latest = self.writer.as_ref().map_or(&schema, |(_, latest)| latest);
         let current = self.earlier.as_ref().unwrap_or(latest);
         let resolution = unions::resolve(&schema, current, &self.columns, self.is_unwrapped);
-        let is_lost = |index: &usize| {
-            let name = &self.columns[*index].0;
-            matches!(schema.kind(schema.root()), Kind::Record(..))
-                && !unions::has_field(&schema, schema.root(), name)
-                && !resolution.as_ref().is_some_and(|resolution| resolution.is_renamed(name))
-        };
-        let is_later = self.inferred_id.is_some_and(|inferred| registered.id > inferred);
-        let lost_columns = is_later.then(|| (0..self.columns.len()).filter(is_lost).collect());
-        let reader = Arc::new(ReaderSchema { schema, resolution, lost_columns });
+        let reader = Arc::new(ReaderSchema { schema, resolution });
         readers.insert(id, reader.clone());
         Ok(reader)
     }
@@ -292,15 +287,7 @@ impl Codec for AvroCodec {
         let value = decode(&reader.schema, resolution, framed.data(), self.top_level_bytes)?;
         let mut budget = Budget::for_input(bytes.len());
         let (columns, encoding) = (&self.columns, self.encoding);
-        let row = datum_to_row(value, columns, is_used, self.is_unwrapped, encoding, &mut budget);
-        let Some(lost_columns) = &reader.lost_columns else { return row };
-        let row = match lost_columns.iter().find(|index| is_used(**index)) {
-            Some(index) => {
-                Err(format!("The record has no field for the column {}", columns[*index].0))
-            }
-            None => row,
-        };
-        row.map_err(|error| format!("{error}. {SCHEMA_CHANGED}"))
+        datum_to_row(value, columns, is_used, self.is_unwrapped, encoding, &mut budget)
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use ottla_registry::framing::Framed;
 
-use super::{Format, FormatKind, avro, delimited, json_schema, json_text, plain, protobuf};
+use super::{
+    Format, FormatKind, avro, delimited, json_schema, json_text, plain, protobuf, schema_changes,
+};
 use crate::batch::ValueRef;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
@@ -138,7 +140,7 @@ pub struct Layout<'a> {
 pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -> Result<CodecRef> {
     let columns = layout.columns.to_vec();
     let is_unwrapped = layout.is_unwrapped;
-    Ok(match format.kind {
+    let codec: CodecRef = match format.kind {
         FormatKind::None => Arc::new(plain::NoneCodec),
         FormatKind::Kafka => Arc::new(plain::KafkaCodec::new(columns)),
         FormatKind::Delimited => Arc::new(delimited::DelimitedCodec::new(columns, format)?),
@@ -148,7 +150,8 @@ pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -
         FormatKind::Protobuf | FormatKind::ProtobufNosr => {
             Arc::new(protobuf::ProtobufCodec::new(layout, format, schemas)?)
         }
-    })
+    };
+    Ok(schema_changes::guard(codec, format, layout, schemas))
 }
 
 /// Adds Confluent's framing, which prefixes the body with a zero byte and the schema ID.

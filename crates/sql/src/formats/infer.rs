@@ -132,7 +132,7 @@ impl Mapper<'_> {
         match is_recognized.then_some(logical.meaning)? {
             Meaning::Date => Some(SqlType::Date),
             Meaning::Time(_) => Some(SqlType::Time),
-            Meaning::Timestamp(_) => Some(SqlType::Timestamp),
+            Meaning::Timestamp(_) | Meaning::LocalTimestamp(_) => Some(SqlType::Timestamp),
             Meaning::Decimal { .. }
                 if self.version == PlanVersion::V1
                     && logical.vocabulary == Vocabulary::Protobuf =>
@@ -145,7 +145,7 @@ impl Mapper<'_> {
                 let precision = precision.unwrap_or(DEFAULT_PRECISION);
                 Some(SqlType::Decimal(precision, scale.try_into().unwrap_or(0)))
             }
-            Meaning::LocalTimestamp(_) | Meaning::ZonedTimestamp | Meaning::Json => None,
+            Meaning::ZonedTimestamp | Meaning::Json => None,
         }
     }
 

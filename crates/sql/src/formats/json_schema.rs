@@ -17,7 +17,7 @@ use ottla_registry::validation::json::JsonValidator;
 use self::values::{base64_scale, find_decimals, unwrap_unions};
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::json_text::{JsonCodec, Scales};
-use super::registered::writer_schema;
+use super::registered::{VARIABLE_DECIMAL, writer_schema};
 use super::{Format, SCHEMA_ID, infer};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
@@ -223,7 +223,10 @@ fn type_schema(kind: &SqlType) -> Json {
         | SqlType::Uuid
         | SqlType::LocalTime
         | SqlType::LocalTimestamp => simple("string", "string"),
-        SqlType::Numeric => Json::object([("type", json::text("number"))]),
+        SqlType::Numeric => Json::object([
+            ("type", json::text("number")),
+            ("title", json::text(format!("io.debezium.data.{VARIABLE_DECIMAL}"))),
+        ]),
         // Any value but null, which is the other branch.
         SqlType::Json | SqlType::Jsonb => {
             let kinds = ["object", "array", "string", "number", "boolean"];
@@ -264,7 +267,7 @@ pub fn root_type(schema: &RegisteredSchema, version: PlanVersion) -> Result<Opti
     infer::root_type(&parse_model(schema).map_err(Error::new)?, version)
 }
 
-fn parse_model(schema: &RegisteredSchema) -> std::result::Result<Model, String> {
+pub(super) fn parse_model(schema: &RegisteredSchema) -> std::result::Result<Model, String> {
     let parsed = JsonSchema::parse(&schema.text, &schema.dependencies);
     parsed.and_then(|parsed| parsed.model().cloned()).map_err(|error| error.to_string())
 }

@@ -11,6 +11,7 @@ mod plain;
 pub mod protobuf;
 mod reader_schema;
 pub mod registered;
+mod schema_changes;
 pub mod support;
 mod text_encoding;
 
@@ -105,17 +106,23 @@ pub const FULL_SCHEMA_NAME: &str = "fullSchemaName";
 pub const DELIMITER: &str = "delimiter";
 /// Format property: the ID of the writer schema.
 pub const SCHEMA_ID: &str = "schemaId";
-/// Format property: how Protobuf represents nulls, either `OPTIONAL` or `WRAPPER`.
+/// Format property: how Protobuf represents nulls, `OPTIONAL`, `WRAPPER` or [`EXACT_NULLS`].
 pub const NULLABLE: &str = "nullableRepresentation";
+/// The value of [`NULLABLE`] that also keeps NULL arrays, maps and elements, and whose field options
+/// describe the columns' types.
+pub(crate) const EXACT_NULLS: &str = "EXACT";
 /// Format property: `bytes` are encoded as in releases before 0.3.0.
 pub(crate) const LEGACY_BYTES: &str = "legacyBytes";
 /// Format property: the `JSON` columns were inferred from a sample, so other data is reported.
 pub(crate) const INFERRED: &str = "inferred";
 /// The value of [`INFERRED`] if a value must fit its column. Release 0.4.0 stored `true`.
 pub(crate) const INFERRED_EXACTLY: &str = "exact";
-/// Format property: the ID of the Avro schema from which an undeclared topic's columns were
-/// inferred. A record with a later schema must still have the columns that are used.
+/// Format property: the IDs of the schemas from which an undeclared topic's columns were inferred,
+/// separated by commas. A record with a later schema must still have the fields that are used.
 pub(crate) const INFERRED_SCHEMA_ID: &str = "inferredSchemaId";
+/// Format property: the paths by which a view reads an undeclared topic's nested fields, as a JSON
+/// array of arrays of names. A column without a path is read as a whole.
+pub(crate) const USED_FIELDS: &str = "usedFields";
 /// The setting that gives new streams and tables the [`Format::has_legacy_bytes`] encoding.
 pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
 
@@ -140,6 +147,11 @@ impl Format {
     /// Returns the value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(String::as_str)
+    }
+
+    /// Returns true if generated Protobuf schemas have the representation [`EXACT_NULLS`].
+    pub(crate) fn has_exact_nulls(&self) -> bool {
+        self.property(NULLABLE).is_some_and(|name| name.eq_ignore_ascii_case(EXACT_NULLS))
     }
 
     /// Returns true if top-level Avro `bytes` have a length prefix, unlike in Confluent's format,

@@ -55,7 +55,7 @@ fn find_message(schema: &ProtobufSchema, name: Option<&str>) -> CodecResult<Mess
     found.ok_or_else(|| format!("the schema has no message {}", name.unwrap_or_default()))
 }
 
-fn parse(schema: &RegisteredSchema) -> CodecResult<ProtobufSchema> {
+pub(super) fn parse(schema: &RegisteredSchema) -> CodecResult<ProtobufSchema> {
     ProtobufSchema::parse(&schema.text, &schema.dependencies).map_err(|error| error.to_string())
 }
 

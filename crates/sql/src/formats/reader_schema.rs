@@ -14,7 +14,7 @@ use crate::types::SqlType;
 use crate::version::PlanVersion;
 
 /// Bounds the lookups for a column that no version has.
-const EARLIER_VERSIONS_MAX: u16 = 50;
+pub(super) const EARLIER_VERSIONS_MAX: u16 = 50;
 
 /// The number of consecutive missing versions that ends the search. A version can be deleted.
 const GAP_MAX: u16 = 5;

@@ -4,6 +4,8 @@
 //! that it described. The columns come from the latest schema of the topic's subject, as in
 //! `CREATE STREAM`. Without such a subject, they come from the schemas that the records name.
 
+use std::collections::BTreeSet;
+
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::SchemaType;
 use ottla_registry::schema::protobuf::ProtobufSchema;
@@ -35,7 +37,7 @@ pub(super) fn key(
     keys: &Payloads,
     schemas: &dyn Schemas,
     language: Language,
-) -> Result<Option<(FormatKind, SqlType)>> {
+) -> Result<Option<(Format, SqlType)>> {
     let subject = format!("{topic}-key");
     // A large BIGINT can look like a schema ID. Neither such keys nor absent keys should make a
     // topic depend on the registry.
@@ -45,7 +47,7 @@ pub(super) fn key(
     }
     let candidates = find_candidates(&subject, keys, schemas)?;
     let Some(candidate) = candidates.first() else { return Ok(None) };
-    let as_bytes = Some((FormatKind::Kafka, SqlType::Bytes));
+    let as_bytes = Some((FormatKind::Kafka.into(), SqlType::Bytes));
     // Protobuf has no unwrapped form.
     if !candidate.format_kind().can_unwrap() {
         return Ok(as_bytes);
@@ -55,7 +57,7 @@ pub(super) fn key(
     if support::check_key(&[&column]).is_err() {
         return Ok(as_bytes);
     }
-    Ok(Some((candidate.format_kind(), column.kind)))
+    Ok(Some((format_for(&candidates[..1], language), column.kind)))
 }
 
 /// Returns the layout of the values, if they have a schema.
@@ -73,19 +75,23 @@ pub(super) fn value(
             (vec![(own_name(VALUE_COLUMN, language), with_folded_fields(other, language))], true)
         }
     };
-    let kind = first.format_kind();
-    let origin = format!("{kind}, from the schema registry");
-    let mut format = Format::from(kind);
-    // A topic with several types of record has columns that each type lacks.
-    if kind == FormatKind::Avro && others.iter().all(|other| other.schema.id == first.schema.id) {
-        let subject = format!("{topic}-value");
-        let latest = schemas.latest(&subject).filter(|latest| latest.id == first.schema.id);
-        format
-            .properties
-            .extend(latest.map(|schema| (INFERRED_SCHEMA_ID.to_owned(), schema.id.to_string())));
-    }
+    let format = format_for(&candidates, language);
+    let origin = format!("{}, from the schema registry", format.kind);
     let layout = ValueLayout { format, columns, is_unwrapped, origin };
     Ok(Some(layout).filter(|layout| !layout.columns.is_empty()))
+}
+
+/// Returns the format for columns that were inferred from `candidates`, of which there must be one.
+fn format_for(candidates: &[Candidate], language: Language) -> Format {
+    let mut format = Format::from(candidates[0].format_kind());
+    // A schema that was found by its GUID has no ID.
+    let ids = candidates.iter().map(|candidate| candidate.schema.id).filter(|id| *id != 0);
+    let ids: Vec<_> = BTreeSet::from_iter(ids).iter().map(u32::to_string).collect();
+    // In ksqlDB's language, a field that a record lacks is NULL.
+    if language == Language::Postgresql && !ids.is_empty() {
+        format.properties.insert(INFERRED_SCHEMA_ID.to_owned(), ids.join(","));
+    }
+    format
 }
 
 /// Returns the schemas for the columns, which all have the same type.

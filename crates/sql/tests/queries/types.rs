@@ -57,22 +57,30 @@ fn keys_are_exact_in_every_format() {
 
 #[test]
 fn nested_values_are_exact_in_every_format_that_has_them() {
-    let select = "SELECT ARRAY[s] AS s, ARRAY[r] AS r, ARRAY[tz] AS tz, STRUCT(c := c, tm := tm, ts := ts) AS x FROM t";
-    for format in FORMATS.into_iter().filter(|format| *format != "DELIMITED") {
-        // A repeated field of Protobuf has no NULL elements.
-        let filter = if format == "PROTOBUF" { " WHERE s IS NOT NULL" } else { "" };
-        check_round_trip(&format!("VALUE_FORMAT='{format}'"), &format!("{select}{filter}"));
+    let select = "SELECT ARRAY[s] AS s, ARRAY[r] AS r, ARRAY[tz] AS tz, STRUCT(c := c, tm := tm, ts := ts) AS x,
+        CASE WHEN id > 2 THEN ARRAY_REMOVE(ARRAY[id], 3) END AS a,
+        ARRAY[CASE WHEN id > 2 THEN ARRAY[STRUCT(n := s / 3.0, d := ARRAY[d])] END] AS aa,
+        CASE WHEN id > 2 THEN MAP('k' := s) END AS m FROM t";
+    for format in ["JSON", "JSON_SR", "AVRO", "PROTOBUF"] {
+        check_round_trip(&format!("VALUE_FORMAT='{format}'"), select);
     }
+    let format = "VALUE_FORMAT='PROTOBUF_NOSR', VALUE_PROTOBUF_NULLABLE_REPRESENTATION='EXACT'";
+    check_round_trip(format, select);
 }
 
 #[test]
-fn protobuf_view_writes_no_row_with_a_null_element() {
-    let mut engine = engine_with(TABLE);
-    let rows = insert(&engine, ROWS);
-    let create =
-        "CREATE MATERIALIZED VIEW v WITH (VALUE_FORMAT='PROTOBUF') AS SELECT id, ARRAY[s] FROM t;";
-    let records = view_output(&run_planned(&mut engine, create).expect("a query"), &rows);
-    assert_eq!(records.iter().filter(|(_, (_, value, _))| value.is_some()).count(), rows.len() - 1);
+fn protobuf_view_writes_no_row_with_a_null_that_its_chosen_schema_would_change() {
+    for column in ["ARRAY[s]", "CASE WHEN id < 5 THEN ARRAY[id] END"] {
+        let mut engine = engine_with(TABLE);
+        let rows = insert(&engine, ROWS);
+        let create = format!(
+            "CREATE MATERIALIZED VIEW v WITH (VALUE_FORMAT='PROTOBUF', VALUE_PROTOBUF_NULLABLE_REPRESENTATION='OPTIONAL')
+             AS SELECT id, s, {column} FROM t;"
+        );
+        let records = view_output(&run_planned(&mut engine, &create).expect("a query"), &rows);
+        let written = records.iter().filter(|(_, (_, value, _))| value.is_some()).count();
+        assert_eq!(written, rows.len() - 1, "{column}");
+    }
 }
 
 #[test]

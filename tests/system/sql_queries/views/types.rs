@@ -1,6 +1,10 @@
 //! A view has the values of its query, in every format and after its rows change.
 
-use crate::sql_queries::server::{SqlNode, until};
+use ottla_connect::api::config::Properties;
+use ottla_connect::api::data::{Value, long_decimal};
+use ottla_registry_converters::CONVERTERS;
+
+use crate::sql_queries::server::{REGISTRY_PORT, SqlNode, until};
 
 const ITEMS: &str = r#"
     CREATE TABLE items (id INT PRIMARY KEY, kind STRING, price STRING, doc STRING)
@@ -24,7 +28,7 @@ async fn every_format_holds_the_types_that_ksqldb_lacks() {
     sql.execute(ITEMS).await.expect("the table is filled");
     let query = "SELECT id, price::NUMERIC AS price, doc::JSON AS text, doc::JSONB AS doc, \
                  ARRAY[id / 3.0, NULL] AS thirds, ARRAY[doc::JSONB, NULL] AS docs, id * INTERVAL '1 mon 1.5 hours' AS span, \
-                 MD5(price)::UUID AS token FROM items";
+                 MD5(price)::UUID AS token, CASE WHEN id < 0 THEN ARRAY[id] END AS absent, ARRAY[NULL, 0] AS holes FROM items";
     for format in ["JSON", "AVRO", "PROTOBUF", "JSON_SR"] {
         let view = format!("as_{format}");
         let statement = format!(
@@ -38,6 +42,47 @@ async fn every_format_holds_the_types_that_ksqldb_lacks() {
             format!("SELECT SUM(span), SUM(price) FROM {view} WHERE doc <@ '[1, \"text\"]';");
         let sums = sql.prompt(&typed).0;
         assert!(sums.ends_with("\n8 mons 12:00:00,1000000000000000\n"), "{format}: {sums}");
+    }
+    sinks_receive_exact_values(&sql).await;
+}
+
+async fn sinks_receive_exact_values(sql: &SqlNode) {
+    let query = "SELECT id, TIME '24:00' - INTERVAL '1 microsecond' AS t, TIMESTAMP '1970-01-01 00:00:00.000001' AS ts, \
+                 TIMESTAMPTZ '1969-12-31 23:59:59.999999Z' AS tz, 1e-30 + id AS n, \
+                 CASE WHEN id < 0 THEN ARRAY[id] END AS absent, ARRAY[NULL, 0] AS holes FROM items WHERE id = 1";
+    let url = format!("http://{}:{REGISTRY_PORT}", sql.node.address.ip());
+    let settings = Properties::from([("schema.registry.url".to_owned(), url)]);
+    for (format, plugin) in ["AVRO", "JSON_SR", "PROTOBUF"].into_iter().zip(&CONVERTERS) {
+        let topic = format!("for_{}", format.to_lowercase());
+        let create =
+            format!("CREATE MATERIALIZED VIEW {topic} WITH (VALUE_FORMAT='{format}') AS {query};");
+        sql.execute(&create).await.expect(&create);
+        let written = async || Ok(sql.consume(&topic).await?.pop());
+        let bytes = until(&topic, written).await.expect("a record").value;
+        let converter = plugin.create(&settings).expect("valid settings");
+        if let Some(lookup) = converter.prepare_to_value(&topic, bytes.as_ref()) {
+            lookup.await.expect("the schema is registered");
+        }
+        let row = converter.to_value(&topic, bytes.as_ref()).expect(format).value;
+        let Value::Struct(row) = row else { panic!("{format}: {row}") };
+        let field = |name: &str| {
+            let (field, value) = row.fields().find(|(field, _)| field.name == name).expect(name);
+            let kind = field.schema.name.as_deref().and_then(|name| name.rsplit('.').next());
+            let number = long_decimal::variable(value)
+                .map(|(digits, scale)| long_decimal::text(digits, scale));
+            format!("{} {}", kind.unwrap_or("-"), number.unwrap_or_else(|| value.to_string()))
+        };
+        let (time, timestamp) = match format {
+            "JSON_SR" => ("- 23:59:59.999999", "- 1970-01-01T00:00:00.000001"),
+            _ => ("MicroTime 86399999999", "MicroTimestamp 1"),
+        };
+        let instant = "ZonedTimestamp 1969-12-31T23:59:59.999999Z";
+        let number = "VariableScaleDecimal 1.000000000000000000000000000001";
+        assert_eq!(
+            ["t", "ts", "tz", "n", "absent", "holes"].map(field),
+            [time, timestamp, instant, number, "- null", "- [null, 0]"],
+            "{format}"
+        );
     }
 }
 

@@ -40,7 +40,7 @@ impl Engine {
         let has_nulls = can_contain_null(&keys, create.kind);
         let mut sink =
             self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
-        self.select_null_representation(create, &mut sink.format, has_nulls)?;
+        self.select_null_representation(create, &mut sink.format, has_nulls, "OPTIONAL")?;
         if !holds_values(&sink.format.value) {
             refuse!(
                 "All columns of the result are key columns, and the '{}' format cannot hold an empty value. \

@@ -31,8 +31,8 @@ impl Engine {
         warnings.extend(join_warnings(&plan).map(str::to_owned));
         warnings.extend(order_warning(&plan));
         warnings.extend(null_key_warning(sink));
-        warnings.extend(format_warning(sink.format.key.kind, sink.key()));
-        warnings.extend(format_warning(sink.format.value.kind, sink.value()));
+        warnings.extend(format_warning(sink, sink.format.key.kind, sink.key()));
+        warnings.extend(format_warning(sink, sink.format.value.kind, sink.value()));
         for (key, value) in VIEW_SETTINGS {
             if self.application_settings().any(|(other, set)| other == key && set != value) {
                 warnings
@@ -111,12 +111,14 @@ fn order_warning(plan: &Plan) -> Option<String> {
 
 /// Names a column in which a format cannot tell NULL from an empty value.
 fn format_warning<'c>(
+    sink: &Source,
     format: FormatKind,
     mut columns: impl Iterator<Item = &'c Column>,
 ) -> Option<String> {
     let column = columns.find(|column| match format {
         FormatKind::Delimited => matches!(column.kind, SqlType::String | SqlType::Bytes),
-        FormatKind::Protobuf | FormatKind::ProtobufNosr => {
+        // Only a view that keeps the encoding of release 0.4.0 writes such a NULL as empty.
+        FormatKind::Protobuf | FormatKind::ProtobufNosr if !sink.has_exact_names => {
             matches!(column.kind, SqlType::Array(..) | SqlType::Map(..))
         }
         _ => false,

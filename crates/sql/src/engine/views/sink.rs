@@ -6,7 +6,7 @@ use crate::catalog::{MaterializedView, Source, ViewKey};
 use crate::engine::sink::SinkDefaults;
 use crate::engine::{Engine, StatementOutcome};
 use crate::error::{Error, Result, SqlState, refuse};
-use crate::formats::FormatKind;
+use crate::formats::{EXACT_NULLS, FormatKind};
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, CreateView, Properties, Query};
 use crate::row_error::{ON_ERROR_PROPERTY, OnError};
@@ -66,7 +66,8 @@ impl Engine {
         // A key that is wrapped can be NULL.
         sink.format.is_key_unwrapped = sink.format.key.kind.is_always_unwrapped();
         sink.format.is_value_unwrapped = false;
-        self.select_null_representation(&clause, &mut sink.format, true)?;
+        let nulls = if self.view_rules() == Rules::Postgresql { EXACT_NULLS } else { "OPTIONAL" };
+        self.select_null_representation(&clause, &mut sink.format, true, nulls)?;
         if matches!(sink.format.value.kind, FormatKind::Kafka | FormatKind::None) {
             refuse!(
                 "The value of a materialized view cannot have the format {}, which has no NULL. Use \

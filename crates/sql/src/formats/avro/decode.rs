@@ -13,7 +13,7 @@ use super::super::exact;
 use super::super::registered::{decimal, member};
 use super::evolution::Substitute;
 use super::unions::Resolution;
-use super::{decimal_scale, meaning};
+use super::{decimal_scale, local_timestamp_meaning, meaning};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
@@ -64,8 +64,8 @@ fn content(
         Value::Boolean(flag) => Datum::Boolean(flag),
         Value::Int(number) => int_datum(schema, id, number),
         Value::Long(number) => {
-            let is_temporal = resolution.is_some_and(|resolution| resolution.is_temporal);
-            long_datum(schema, id, number, is_temporal)
+            let column = resolution.and_then(|resolution| resolution.time_column.as_ref());
+            long_datum(schema, id, number, column)
         }
         Value::Float(number) => Datum::Double(number.into()),
         Value::Double(number) => Datum::Double(number),
@@ -113,9 +113,19 @@ pub(super) fn int_datum(schema: &AvroSchema, id: TypeId, number: i32) -> Datum {
     }
 }
 
-/// `is_temporal` is true if the column is a date or time.
-pub(super) fn long_datum(schema: &AvroSchema, id: TypeId, number: i64, is_temporal: bool) -> Datum {
-    match meaning(schema, id) {
+/// `column` is needed if it is a date or time.
+pub(super) fn long_datum(
+    schema: &AvroSchema,
+    id: TypeId,
+    number: i64,
+    column: Option<&SqlType>,
+) -> Datum {
+    let is_temporal = column.is_some_and(SqlType::is_temporal);
+    let declared = match column {
+        Some(SqlType::LocalTimestamp) => local_timestamp_meaning(schema, id),
+        _ => meaning(schema, id),
+    };
+    match declared {
         Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => Datum::Timestamp(number),
         Some(meaning) if is_temporal => temporal(number, meaning).unwrap_or(Datum::Bigint(number)),
         _ => Datum::Bigint(number),

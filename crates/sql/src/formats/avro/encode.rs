@@ -12,7 +12,7 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use super::super::exact;
 use super::super::registered::{VARIABLE_DECIMAL, check_members, member, variable_decimal};
 use super::super::text_encoding::TextEncoding;
-use super::{decimal_scale, meaning, unions};
+use super::{decimal_scale, local_timestamp_meaning, meaning, unions};
 use crate::datum::Datum;
 use crate::time::DAY;
 
@@ -199,7 +199,11 @@ fn has_closer_branch(
 fn integer(schema: &AvroSchema, id: TypeId, value: &Datum) -> Option<i64> {
     let number: i64 = exact::integer(value)?;
     if value.has_microseconds() {
-        return match meaning(schema, id)? {
+        let declared = match value {
+            Datum::LocalTimestamp(_) => local_timestamp_meaning(schema, id),
+            _ => meaning(schema, id),
+        };
+        return match declared? {
             Meaning::Time(unit) | Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => {
                 match unit {
                     TimeUnit::Milliseconds => (number % 1000 == 0).then_some(number / 1000),

@@ -111,8 +111,7 @@ impl<'a> Evolution<'a> {
                 int_datum(schema, id, number.to_string().parse().ok()?)
             }
             (Kind::Primitive(Primitive::Long), Json::Number(number)) => {
-                let is_temporal = column.is_some_and(SqlType::is_temporal);
-                long_datum(schema, id, number.to_string().parse().ok()?, is_temporal)
+                long_datum(schema, id, number.to_string().parse().ok()?, column)
             }
             (Kind::Primitive(Primitive::Float), Json::Number(number)) => {
                 Datum::Double(number.to_string().parse::<f32>().ok()?.into())

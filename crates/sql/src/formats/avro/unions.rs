@@ -26,8 +26,8 @@ pub struct Resolution {
     pub field: Option<String>,
     /// The type to decode instead of the writer's, for a promotion between `string` and `bytes`.
     pub decode_as: Option<Primitive>,
-    /// True if the column is a date or time. Other columns read microseconds as a plain number.
-    pub is_temporal: bool,
+    /// The column's type if it is a date or time. Other columns read microseconds as a plain number.
+    pub time_column: Option<SqlType>,
     /// The values for the struct's fields that a record lacks.
     pub(super) substitutes: Vec<(Arc<str>, Substitute)>,
     /// The resolutions for a record's fields, a union's branches, or the items in an array or map.
@@ -38,12 +38,6 @@ impl Resolution {
     /// Returns the resolution for the field or branch at this index. Array and map items use index 0.
     pub fn part(&self, index: usize) -> Option<&Self> {
         self.parts.get(index)?.as_deref()
-    }
-
-    /// Returns true if a column is read from a record's field that has another name.
-    pub(super) fn is_renamed(&self, column: &str) -> bool {
-        let mut substitutes = self.substitutes.iter();
-        substitutes.any(|(name, value)| **name == *column && matches!(value, Substitute::Field(_)))
     }
 
     fn from_parts(parts: Vec<Option<Arc<Self>>>) -> Option<Arc<Self>> {
@@ -88,7 +82,10 @@ impl Resolver<'_> {
             _ if column.is_temporal()
                 && matches!(self.schema.kind(id), Kind::Primitive(Primitive::Long)) =>
             {
-                Some(Arc::new(Resolution { is_temporal: true, ..Resolution::default() }))
+                Some(Arc::new(Resolution {
+                    time_column: Some(column.clone()),
+                    ..Resolution::default()
+                }))
             }
             _ => Resolution::from_parts(self.parts(id, column)),
         };
@@ -130,7 +127,7 @@ impl Resolver<'_> {
                 (Some((name, column)), _) => Some(Arc::new(Resolution {
                     field: Some(name.clone()),
                     decode_as: text_promotion(kind, name),
-                    is_temporal: column.is_temporal(),
+                    time_column: column.is_temporal().then(|| column.clone()),
                     substitutes: Vec::new(),
                     parts: self.parts(*branch, column),
                 })),

@@ -307,15 +307,12 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
             return descriptor
                 .fields()
                 .next()
-                .map_or(Datum::Null, |field| datum(&field, &message.get_field(&field), reader));
+                .map_or(Datum::Null, |field| field_datum(message, &field, reader));
         }
         _ => {}
     }
     let column = |field: FieldDescriptor| {
-        let is_absent = field.supports_presence() && !message.has_field(&field);
-        let value =
-            if is_absent { Datum::Null } else { datum(&field, &message.get_field(&field), reader) };
-        (Arc::<str>::from(field.name()), value)
+        (Arc::<str>::from(field.name()), field_datum(message, &field, reader))
     };
     let substitute = |MissingField { field, renamed }: &MissingField<'_>| {
         let value = match renamed {
@@ -340,6 +337,11 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
         });
     let substitutes = missing.iter().map(substitute);
     Datum::Struct(descriptor.fields().map(column).chain(unions).chain(substitutes).collect())
+}
+
+fn field_datum(message: &DynamicMessage, field: &FieldDescriptor, reader: &ReaderView) -> Datum {
+    let is_absent = field.supports_presence() && !message.has_field(field);
+    if is_absent { Datum::Null } else { datum(field, &message.get_field(field), reader) }
 }
 
 /// Converts an unsigned number, which is a decimal if it is too large for a `BIGINT`.
