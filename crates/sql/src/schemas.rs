@@ -67,6 +67,16 @@ pub trait Schemas: Send + Sync {
         Ok(None)
     }
 
+    /// Like [`try_earlier`](Self::try_earlier), but also accepts a distance of 0, and sees the
+    /// versions that were registered after a statement was planned.
+    fn try_current(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        if distance == 0 { self.try_latest(subject) } else { self.try_earlier(subject, distance) }
+    }
+
     /// Returns true if a subject has had more than one version. Fails if the registry is
     /// unavailable.
     fn has_several_versions(&self, _subject: &str) -> Result<bool, String> {

@@ -179,10 +179,7 @@ impl GuardedCodec {
     ) -> Result<Option<bool>, String> {
         let mut has_passed_inferred = false;
         for distance in 0..=EARLIER_VERSIONS_MAX {
-            let version = match distance {
-                0 => self.schemas.try_latest(&self.subject),
-                _ => self.schemas.try_earlier(&self.subject, distance),
-            };
+            let version = self.schemas.try_current(&self.subject, distance);
             let Some(version) = version.map_err(outage)? else {
                 if distance == 0 {
                     break;

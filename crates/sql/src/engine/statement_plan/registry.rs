@@ -110,6 +110,14 @@ impl Schemas for RecordingRegistry {
         )
     }
 
+    fn try_current(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_current(subject, distance)
+    }
+
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         self.inner.try_by_guid(guid)
     }
@@ -155,6 +163,14 @@ impl Schemas for PlannedRegistry {
         distance: u16,
     ) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.latest(&earlier_key(subject, distance)))
+    }
+
+    fn try_current(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_current(subject, distance)
     }
 
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
