@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_sql::datetime::{Zone, client_text, json_text};
+use ottla_sql::datetime::{self, Zone, client_text};
 use ottla_sql::datum::{Datum, widened};
 use ottla_sql::json::Json;
 pub(crate) use ottla_sql::json::{map, number, object, text};
@@ -20,7 +20,7 @@ pub fn datum(value: &Datum) -> Json {
 }
 
 /// Like [`datum`], but a JSON document is a string, because ksqlDB's clients know no such type.
-/// With a `zone`, an instant has the text that PostgreSQL's `TO_JSON` gives it.
+/// With a `zone`, an instant has PostgreSQL's text form.
 pub(crate) fn rest_datum(value: &Datum, zone: Option<&Zone>) -> Json {
     convert(value, true, zone)
 }
@@ -29,7 +29,7 @@ fn convert(value: &Datum, quotes_documents: bool, zone: Option<&Zone>) -> Json {
     let datum = |part: &Datum| convert(part, quotes_documents, zone);
     match value {
         Datum::Timestamptz(_) if let Some(zone) = zone => {
-            json_text(value, zone).map_or(Json::Null, text)
+            datetime::text(value, zone).map_or(Json::Null, text)
         }
         Datum::Timestamp(instant_ms) if zone.is_some() => {
             datum(&Datum::Timestamptz(instant_ms.saturating_mul(1000)))

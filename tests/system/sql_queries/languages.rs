@@ -166,8 +166,8 @@ fn form_and_inputs_decide_before_the_interface() {
         let instant = "FROM_UNIXTIME(k) AS t";
         let has_offset = |query: String| {
             let output = interface.run(server, &query).expect(&query);
-            assert!(output.contains("1970-01-01T00:00:00.001"), "{interface:?}: {query}: {output}");
-            output.contains(".001+00:00")
+            assert!(output.contains("00:00:00.001"), "{interface:?}: {query}: {output}");
+            output.contains("1970-01-01 00:00:00.001+00")
         };
         let is_requested = interface.requested() == POSTGRESQL;
         assert_eq!(

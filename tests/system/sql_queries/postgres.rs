@@ -138,7 +138,7 @@ fn time_zone_follows_transactions_and_stays_with_a_view() {
     session.assert_fails("ALTER SYSTEM 'timezone' = 'Asia/Tokyo';", "Use SET TIME ZONE");
     assert_eq!(Session::connect(&server).rows(NOON), [UTC]);
     let in_shell = server.run(&format!("SET TIME ZONE 'Asia/Tokyo'; {NOON}")).expect("valid");
-    assert!(in_shell.ends_with("\n2024-01-01T21:00:00+09:00,21\n"), "{in_shell}");
+    assert!(in_shell.ends_with("\n2024-01-01 21:00:00+09,21\n"), "{in_shell}");
 
     session.rows(
         "CREATE TABLE visits (at timestamptz); INSERT INTO visits VALUES ('2024-01-02 01:00');
