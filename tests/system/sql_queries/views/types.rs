@@ -48,7 +48,7 @@ async fn every_format_holds_the_types_that_ksqldb_lacks() {
 
 async fn sinks_receive_exact_values(sql: &SqlNode) {
     let query = "SELECT id, TIME '24:00' - INTERVAL '1 microsecond' AS t, TIMESTAMP '1970-01-01 00:00:00.000001' AS ts, \
-                 TIMESTAMPTZ '1969-12-31 23:59:59.999999Z' AS tz, (1e-30 + id)::NUMERIC AS n, \
+                 TIMESTAMPTZ '1969-12-31 23:59:59.999999Z' AS tz, 1e-30 + price::NUMERIC AS n, \
                  CASE WHEN id < 0 THEN ARRAY[id] END AS absent, ARRAY[NULL, 0] AS holes FROM items WHERE id = 1";
     let url = format!("http://{}:{REGISTRY_PORT}", sql.node.address.ip());
     let settings = Properties::from([("schema.registry.url".to_owned(), url)]);
@@ -77,7 +77,7 @@ async fn sinks_receive_exact_values(sql: &SqlNode) {
             _ => ("MicroTime 86399999999", "MicroTimestamp 1"),
         };
         let instant = "ZonedTimestamp 1969-12-31T23:59:59.999999Z";
-        let number = "VariableScaleDecimal 1.000000000000000000000000000001";
+        let number = "VariableScaleDecimal 1.500000000000000000000000000001";
         assert_eq!(
             ["t", "ts", "tz", "n", "absent", "holes"].map(field),
             [time, timestamp, instant, number, "- null", "- [null, 0]"],
