@@ -235,13 +235,6 @@ class Round:
         outputs = ", ".join(f"{self.generator.pick(OWN_AGGREGATES)} AS c{number}" for number in range(3))
         return View("own", f"SELECT divisor, {outputs} FROM {self.table} GROUP BY divisor")
 
-    def without_null_arrays(self, query: str) -> str:
-        """Leaves out the rows with a NULL array or a NULL element, which Protobuf cannot hold."""
-        answer = execute(self.session.reference, f"SELECT * FROM ({query}) v LIMIT 0")
-        arrays = [name for name, kind in zip(answer.names, answer.types, strict=True) if self.type_name(kind).endswith("[]")]
-        conditions = " AND ".join(f"{name}::TEXT !~ '[{{,]NULL[,}}]'" for name in arrays)
-        return f"SELECT * FROM ({query}) v WHERE {conditions}" if arrays else query
-
     def type_name(self, oid: int) -> str:
         return str(self.session.prepare(f"SELECT format_type({oid}, -1)").rows[0][0])
 
@@ -250,8 +243,6 @@ class Round:
             if self.is_self_check and view.shape == "own":
                 continue
             view.name = f"view_{self.seed}_{number}"
-            if self.format == "PROTOBUF":
-                view.query = self.without_null_arrays(view.query)
             if self.is_self_check:
                 sql = f"CREATE VIEW {view.name} AS WITH v AS MATERIALIZED ({view.query}) SELECT * FROM v"
             else:
