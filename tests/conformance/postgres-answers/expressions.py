@@ -23,6 +23,8 @@ class Generator:
         self.uses_columns = False
         # The columns that the current query reads.
         self.columns: list[str] = []
+        # The constant operands of the current query.
+        self.constants: list[str] = []
 
     def table(self, name: str) -> str:
         """Returns the statements that create and fill a table."""
@@ -44,6 +46,7 @@ class Generator:
         rng = self.rng
         self.uses_columns = rng.random() < 0.5
         self.columns = []
+        self.constants = []
         first = rng.randrange(ROWS)
         # One failing row fails the query, so most queries read few rows.
         condition = f"id BETWEEN {first} AND {first + rng.choice([0, 0, 1, 3, 7])}"
@@ -62,6 +65,14 @@ class Generator:
             return (f"SELECT id, s.* FROM {table}, {call} s WHERE {condition}" if self.uses_columns else f"SELECT * FROM {call}"), source
         (kind,) = rng.choices(list(OPERATIONS), [templates.count(";") + 3 for templates in OPERATIONS.values()])
         return f"SELECT {'id, ' if self.uses_columns else ''}{self.operation(kind, rng.randrange(DEPTH_MAX))}{source}", source
+
+    def unfolded(self, sql: str) -> str | None:
+        """Returns the current query with each constant in a subquery, which PostgreSQL evaluates only when it needs the value."""
+        if not self.constants:
+            return None
+        constants = "|".join(map(re.escape, self.constants))
+        # Without `COALESCE`, an operand of `ANY` would become a set of rows.
+        return re.sub(rf"(?<!\w)(?:{constants})", lambda match: f"(COALESCE((SELECT {match[0]})))", sql)
 
     def pick(self, templates: str) -> str:
         return self.rng.choice(templates.split(";")).strip()
@@ -96,7 +107,8 @@ class Generator:
         if kind in OPERATIONS and depth > 0 and self.rng.random() < 0.6:
             return f"({self.operation(kind, depth - 1)})"
         if not self.uses_columns:
-            return self.constant(kind)
+            self.constants.append(self.constant(kind))
+            return self.constants[-1]
         self.columns.append(f"{kind}_{self.rng.randrange(COLUMNS_PER_KIND)}")
         return self.columns[-1]
 
@@ -151,6 +163,6 @@ def run(session: Session, seed: int, seconds: float) -> None:
                 inputs = session.prepare(f"SELECT {', '.join(dict.fromkeys(['id', *generator.columns]))}{source}")
                 notes = tuple(repr(dict(zip(inputs.names, row, strict=True))) for row in inputs.rows)
             failures = [failure for failure in table_failures if source or failure.startswith("SET")]
-            session.check(f"seed {seed}:{number}", sql, failures, notes=notes, must_accept_data=True)
+            session.check(f"seed {seed}:{number}", sql, failures, notes=notes, must_accept_data=True, unfolded=generator.unfolded(sql))
         seed += 1
     session.report.end_line("expressions")

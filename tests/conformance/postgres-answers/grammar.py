@@ -76,7 +76,8 @@ WORDS = {
     "unit": "millennium|century|decade|year|quarter|month|week|day|hour|minute|second|milliseconds|microseconds",
     "timeformat": "YYYY-MM-DD HH24:MI:SS.US|FMDay, FMDDth FMMonth YYYY|Dy Mon DD HH12:MI AM|IYYY-IW-ID|Q DDD D WW W CC J|MONTH day YY|HH24:MI:SS.MS|"
     'SSSS "at" FF2|TZ OF|TZH:TZM',
-    "numberformat": "999|FM9,990.00|0000.000|S999D9|999.99MI|999PR|9.99EEEE|FM999.999|RN|999th|9G999G999|99V9",
+    "numberformat": "999|FM9,990.00|0000.000|S999D9|999.99MI|999PR|9.99EEEE|FM999.999|RN|999th|9G999G999|99V9|"
+    'FM999.99PR|9 9 9S|FMS0999.90|SG999|PL99.9|L990D00|"No. "99TH|FMrn|.9',
     "pattern": r"a|^a|b$|(a)(b)?|[a-c]+|\d+|\s*|.|a*?|(.)\1|\w+\M|[[:upper:]]|(",
     "like": r"%|a%|_|%b_|a\%\_|%É%||a__",
     "similar": "%|a%|_+|[a-c]*|(ab)+c%|a{2}",

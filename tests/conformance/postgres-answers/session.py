@@ -44,11 +44,12 @@ class Session:
         must_answer: bool = False,
         must_accept_data: bool = False,
         notes: tuple[str, ...] = (),
+        unfolded: str | None = None,
     ) -> Outcome | None:
         """Returns None if PostgreSQL rejects the query, except with a data error.
 
         `failures` is the result of `mirror`. With `must_answer`, a refusal fails the suite. With `must_accept_data`, a data error
-        that PostgreSQL does not raise is a difference.
+        that PostgreSQL does not raise is a difference. `unfolded` is the same query with constants that the planner cannot see.
         """
         zone = self.reference.info.parameter_status("TimeZone")
         expected = execute(self.reference, sql)
@@ -63,6 +64,10 @@ class Session:
         outcome, reason = judge(self.reference, sql, expected, actual)
         if must_accept_data and outcome == Outcome.REFUSED and actual.is_data_error():
             outcome, reason = Outcome.DIFFERENT, "a data error instead of a value"
+        if unfolded and outcome in (Outcome.DIFFERENT, Outcome.MISSED_ERROR) and (expected.state or actual.state):
+            lazy = execute(self.reference, unfolded)
+            if (lazy.state, lazy.rows) == (actual.state, actual.rows):
+                outcome, reason = Outcome.UNDETERMINED, "PostgreSQL gives this result unless it evaluates constants while planning"
         if not has_zone and outcome in (Outcome.DIFFERENT, Outcome.MISSED_ERROR) and reason not in ("names", "types"):
             outcome, reason = Outcome.REFUSED, "the answer differs after a refused time zone"
         if outcome in WRONG and (allowed := ALLOWED.get(place.split()[0])):
