@@ -41,7 +41,9 @@ use ottla_java::similar::nearest;
 use crate::datetime::Zone;
 use crate::datum::Datum;
 use crate::error::{Error, Result, SqlState};
-use crate::parser::syntax::{ANY_OF, CONCATENATION, ELEMENTS, SLICE, TYPE_LIMIT, is_operator};
+use crate::parser::syntax::{
+    ALL_MATCHES, ANY_OF, CONCATENATION, ELEMENTS, LIST, PADDED, SLICE, TYPE_LIMIT, is_operator,
+};
 use crate::rules::Rules;
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
@@ -362,7 +364,8 @@ impl FunctionRegistry {
         self.is_in_both_languages(name)
             || self.postgresql_only(name).is_some()
             || is_operator(name)
-            || [ANY_OF, CONCATENATION, ELEMENTS, SLICE, TYPE_LIMIT].contains(&name)
+            || [ALL_MATCHES, ANY_OF, CONCATENATION, ELEMENTS, LIST, PADDED, SLICE, TYPE_LIMIT]
+                .contains(&name)
     }
 
     /// Returns true if ksqlDB's language has a function with this name too.
@@ -374,13 +377,19 @@ impl FunctionRegistry {
     pub fn differs_in_postgresql(&self, name: &str) -> bool {
         let has_variant =
             |rules| self.variants.iter().any(|(own, layer)| *own == rules && layer.layer_has(name));
-        // These only have further overloads.
+        // These only have further overloads, or at most another last digit.
         let is_extended = matches!(
             name,
             "ABS"
                 | "ARRAY_LENGTH"
                 | "ARRAY_SERIES"
+                | "BTRIM"
                 | "CARDINALITY"
+                | "CBRT"
+                | "ENCODE"
+                | "LTRIM"
+                | "MD5"
+                | "RTRIM"
                 | "MOD"
                 | "PERCENTILE_CONT"
                 | "TOPK"

@@ -173,6 +173,17 @@ impl SqlType {
         matches!(self, Self::Array(_) | Self::Map(..) | Self::Struct(_))
     }
 
+    /// Returns the number of nested arrays, and the type of the innermost elements.
+    pub fn dimensions(&self) -> (usize, &Self) {
+        let mut dimensions = 0;
+        let mut kind = self;
+        while let Self::Array(element) = kind {
+            dimensions += 1;
+            kind = element;
+        }
+        (dimensions, kind)
+    }
+
     /// Returns true if this type or any nested type satisfies `condition`.
     pub fn any(&self, condition: &dyn Fn(&Self) -> bool) -> bool {
         condition(self)

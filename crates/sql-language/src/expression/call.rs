@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use super::dimensions::concatenation;
 use super::{Call, Compiler, Form, TypedExpr};
 use crate::datetime::{self, Zone};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::growth::growth;
 use crate::functions::{CallResult, ResolvedFunction, check_constant, clock_value, postgresql};
-use crate::parser::syntax::{CONCATENATION, Expr};
+use crate::parser::syntax::{ANY_OF, CONCATENATION, Expr};
 use crate::row_error::operation_error;
 use crate::rules::Rules;
 use crate::text_form;
@@ -73,6 +74,12 @@ impl Compiler<'_> {
         } else if matches!(name, "CONCAT" | CONCATENATION) && self.is_standard() {
             typed = self.as_strings(arguments, typed)?;
         }
+        if matches!(name, "IN_ARRAY" | "NULLIF" | ANY_OF)
+            && let ([left, right, ..], [first, second, ..]) = (arguments, &mut typed[..])
+            && !second.is_untyped
+        {
+            self.align_strings([left, right], [first, second])?;
+        }
         if self.needs_instants(name, arguments, &typed) {
             typed = typed.into_iter().map(|argument| self.as_instant(argument)).collect();
         }
@@ -104,7 +111,18 @@ impl Compiler<'_> {
             Some(kind) if argument.kind.is_some() => self.convert(argument, kind),
             _ => Ok(argument),
         };
-        let call = Call {
+        let is_multidimensional = |(expression, kind): (&Expr, &Option<SqlType>)| {
+            kind.as_ref().is_some_and(|kind| {
+                kind.dimensions().0 > 1 && self.details_of(expression).is_multidimensional
+            })
+        };
+        if is_postgresql
+            && matches!(name, "ARRAY_CAT" | CONCATENATION)
+            && arguments.iter().zip(&kinds).any(is_multidimensional)
+        {
+            function.body = concatenation(&kinds);
+        }
+        let mut call = Call {
             arguments: typed
                 .into_iter()
                 .zip(function.arguments)
@@ -117,8 +135,17 @@ impl Compiler<'_> {
             memory_limit: self.memory_limit,
         };
         let constants: Vec<_> = call.arguments.iter().map(TypedExpr::as_literal).collect();
-        if self.is_standard() {
-            self.check_constants(name, &constants, &kinds)?;
+        if self.is_standard()
+            && let Err(error) = self.check_constants(name, &constants, &kinds)
+        {
+            // In PostgreSQL, the call fails only for a row in which no argument is NULL. A view is
+            // rejected at once, because all such rows would fail.
+            let is_deferred = is_postgresql && self.statement_time.is_some() && call.is_strict;
+            if is_deferred {
+                call.body = Arc::new(move |_| Err(error.message.clone()));
+            } else if !self.is_in_branch {
+                return Err(error);
+            }
         }
         if function.result == Some(SqlType::Numeric)
             && is_postgresql

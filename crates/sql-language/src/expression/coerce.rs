@@ -83,7 +83,7 @@ impl Compiler<'_> {
             && (kinds.iter().all(|kind| kind.has_date())
                 || kinds.iter().all(|kind| kind.is_string()))
         {
-            return Ok(signature::wider(&common, &kind));
+            return Ok(signature::common_type(&common, &kind, self.rules));
         }
         if self.is_standard()
             && kinds.contains(&&SqlType::Date)
@@ -134,7 +134,7 @@ impl Compiler<'_> {
             (Expr::Array(items), SqlType::Array(element)) => {
                 let items =
                     items.iter().map(|item| self.coerce(item, element)).collect::<Result<_>>()?;
-                return Ok(self.build_array(kind.clone(), items));
+                return Ok(self.array_constructor(SqlType::clone(element), items));
             }
             (Expr::Map(entries), SqlType::Map(key, value)) => {
                 let entry =

@@ -12,8 +12,7 @@ use crate::error::{Result, refuse};
 use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
 use crate::names;
 use crate::parser::Names;
-use crate::parser::syntax::Expr;
-use crate::parser::syntax::IN_ZONE;
+use crate::parser::syntax::{Expr, IN_ZONE, LIST, PADDED, TYPE_LIMIT, UNLIMITED, WITH_DETAILS};
 use crate::rules::Rules;
 use crate::types::SqlType;
 
@@ -86,7 +85,11 @@ impl Compiler<'_> {
                 Ok(TypedExpr::literal(Some(kind.clone()), value.clone()))
             }
             Expr::Literal(value) => {
-                self.with_own_type(TypedExpr::literal(literal_type(value), value.clone()))
+                let literal = TypedExpr::literal(literal_type(value), value.clone());
+                self.with_own_type(TypedExpr {
+                    is_untyped: matches!(value, Datum::String(_)),
+                    ..literal
+                })
             }
             Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
             Expr::Column(_, name, _) => {
@@ -114,7 +117,25 @@ impl Compiler<'_> {
                 let typed = self.compile_expression(inner)?;
                 self.field(typed, inner, name)
             }
-            Expr::Subscript(inner, index) => self.subscript(inner, index),
+            Expr::Subscript(inner, index) => self.subscripts(inner, index),
+            Expr::Call(name, items) if name == LIST => {
+                let (element, items) = self.array_items(items)?;
+                Ok(self.build_array(SqlType::array(element), items))
+            }
+            Expr::Call(name, arguments) if name == PADDED => {
+                let text = self.compile_expression(&arguments[0])?;
+                self.with_padding(text)
+            }
+            Expr::Call(name, arguments)
+                if name == WITH_DETAILS
+                    || name == TYPE_LIMIT
+                        && arguments[1] == Expr::Literal(Datum::Integer(UNLIMITED as i32)) =>
+            {
+                Ok(TypedExpr { is_untyped: false, ..self.compile_expression(&arguments[0])? })
+            }
+            Expr::Call(name, arguments) if name == "COALESCE" => {
+                self.in_branch(|compiler| compiler.call(name, arguments))
+            }
             Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
                 Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
             }
@@ -140,11 +161,15 @@ impl Compiler<'_> {
                 self.comparison(*operator, left, first, right)
             }
             Expr::Between(value, low, high) => self.between(value, low, high),
-            Expr::And(left, right) => {
-                Ok(connective(self.condition(left)?, self.condition(right)?, false))
-            }
-            Expr::Or(left, right) => {
-                Ok(connective(self.condition(left)?, self.condition(right)?, true))
+            Expr::And(left, right) | Expr::Or(left, right) => {
+                let left = self.condition(left)?;
+                // Only a constant keeps PostgreSQL from evaluating the constants after it.
+                let right = if left.used_columns.is_empty() {
+                    self.in_branch(|compiler| compiler.condition(right))?
+                } else {
+                    self.condition(right)?
+                };
+                Ok(connective(left, right, matches!(expression, Expr::Or(..))))
             }
             Expr::Not(inner) => Ok(not(self.condition(inner)?)),
             Expr::In(value, items) => self.in_list(value, items),
@@ -164,17 +189,31 @@ impl Compiler<'_> {
             Expr::SimpleCase(value, whens, otherwise) => {
                 self.simple_case(value, whens, otherwise.as_deref())
             }
+            Expr::Cast(inner, kind @ SqlType::Array(_))
+                if self.rules == Rules::Postgresql
+                    && !kind.dimensions().1.is_nested()
+                    && let Expr::Array(items) = &**inner =>
+            {
+                self.cast_array(items, kind)
+            }
             Expr::Cast(inner, kind) => {
                 let inner = self.compile_expression(inner)?;
-                let inner = if kind.is_temporal() { self.as_instant(inner) } else { inner };
-                self.check_cast(&inner, kind)?;
-                let converted = self.convert(inner, kind.clone())?;
-                Ok(self.null_on_error(self.memory_limit.apply_to(converted)))
+                self.cast(inner, kind)
             }
-            Expr::Array(items) => self.array(items),
+            Expr::Array(items) => {
+                let (element, items) = self.array_items(items)?;
+                Ok(self.array_constructor(element, items))
+            }
             Expr::Map(entries) => self.map(entries),
             Expr::Struct(fields) => self.structure(fields),
         }
+    }
+
+    pub(super) fn cast(&self, value: TypedExpr, kind: &SqlType) -> Result<TypedExpr> {
+        let value = if kind.is_temporal() { self.as_instant(value) } else { value };
+        self.check_cast(&value, kind)?;
+        let converted = self.convert(value, kind.clone())?;
+        Ok(self.null_on_error(self.memory_limit.apply_to(converted)))
     }
 
     pub(super) fn check_cast(&self, value: &TypedExpr, kind: &SqlType) -> Result<()> {
@@ -229,8 +268,13 @@ impl Compiler<'_> {
         Ok(TypedExpr { used_columns, ..field })
     }
 
-    fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<TypedExpr> {
-        let typed = self.compile_expression(inner)?;
+    /// Compiles one subscript of `inner`, which is already compiled.
+    pub(super) fn subscript(
+        &mut self,
+        typed: TypedExpr,
+        inner: &Expr,
+        index: &Expr,
+    ) -> Result<TypedExpr> {
         let index = self.compile_expression(index)?;
         // A single part of a string is found without building the array.
         if matches!(inner, Expr::Call(name, _) if name == "SPLIT")

@@ -45,10 +45,16 @@ impl Compiler<'_> {
         &mut self,
         operator: Comparison,
         left: &Expr,
-        first: TypedExpr,
+        mut first: TypedExpr,
         right: &Expr,
     ) -> Result<TypedExpr> {
-        let second = self.compile_expression(right)?;
+        let mut second = self.compile_expression(right)?;
+        if [&first, &second]
+            .iter()
+            .all(|operand| operand.kind.as_ref().is_some_and(SqlType::is_string))
+        {
+            self.align_strings([left, right], [&mut first, &mut second])?;
+        }
         let second = self.adapt(second, left, &first)?;
         let first = self.adapt(first, right, &second)?;
         let first = self.as_instant_beside(first, &second);
@@ -130,13 +136,10 @@ impl Compiler<'_> {
         }
     }
 
-    /// Converts the operands to the wider type, if they are different kinds of times or strings.
+    /// Converts the operands to the wider type, if they are different kinds of times.
     fn convert_times(&self, left: TypedExpr, right: TypedExpr) -> Result<(TypedExpr, TypedExpr)> {
         let (Some(a), Some(b)) = (&left.kind, &right.kind) else { return Ok((left, right)) };
         let kind = match [a, b] {
-            [SqlType::Char(_), SqlType::String] | [SqlType::String, SqlType::Char(_)] => {
-                SqlType::String
-            }
             _ if a == b || !a.is_temporal() && !b.is_temporal() => return Ok((left, right)),
             _ if self.rules == Rules::Postgresql => wider(a, b).expect("the types are comparable"),
             kinds if kinds.contains(&&SqlType::Time) => SqlType::Time,
@@ -177,8 +180,64 @@ impl Compiler<'_> {
 
     pub(super) fn in_list(&mut self, value: &Expr, items: &[Expr]) -> Result<TypedExpr> {
         let all: Vec<_> = std::iter::once(value).chain(items).collect();
+        // A constructor can lack a type of its own.
+        let is_constructor =
+            |item: &&Expr| matches!(item, Expr::Array(_) | Expr::Map(_) | Expr::Struct(_));
+        if self.rules == Rules::Postgresql && !all.iter().any(is_constructor) {
+            let typed: Vec<_> =
+                all.iter().map(|item| self.compile_item(item)).collect::<Result<_>>()?;
+            let kinds = || typed.iter().filter(|item| !item.is_untyped).flat_map(|item| &item.kind);
+            if kinds().all(SqlType::is_string)
+                && kinds().any(|kind| *kind == SqlType::String)
+                && kinds().any(|kind| *kind != SqlType::String)
+            {
+                return self.mixed_string_list(&all, &typed);
+            }
+        }
         let (kind, mut items) = self.coerce_to_common_type(&all)?;
         let value = items.remove(0);
+        Ok(self.membership(kind, value, items))
+    }
+
+    /// Compiles `IN` for a value and items that include both `CHAR`s and other strings. PostgreSQL
+    /// converts several constants to the value's type, and compares any other item with `=`.
+    fn mixed_string_list(&self, all: &[&Expr], typed: &[TypedExpr]) -> Result<TypedExpr> {
+        let value = &typed[0];
+        let is_constant = |item: &TypedExpr| item.used_columns.is_empty();
+        let has_constants = typed[1..].iter().filter(|item| is_constant(item)).count() > 1;
+        let own_type = |item: &TypedExpr| match item.kind {
+            Some(SqlType::Char(_)) => SqlType::Char(0),
+            _ => SqlType::String,
+        };
+        let mut lists = [(SqlType::String, Vec::new()), (SqlType::Char(0), Vec::new())];
+        for (expression, item) in all.iter().zip(typed).skip(1) {
+            let kind = if has_constants && is_constant(item) {
+                let mut members = std::iter::once(value)
+                    .chain(typed[1..].iter().filter(|item| is_constant(item)));
+                members.find(|member| !member.is_untyped && member.kind.is_some()).map(own_type)
+            } else {
+                self.string_comparison_type([(all[0], value), (expression, item)])
+            };
+            let kind = kind.unwrap_or_else(|| own_type(value));
+            let list = &mut lists[usize::from(kind != SqlType::String)].1;
+            list.push(self.convert_other(item.clone(), &kind)?);
+        }
+        let mut tests = Vec::new();
+        for (kind, items) in lists.into_iter().filter(|(_, items)| !items.is_empty()) {
+            let value = self.convert_other(value.clone(), &kind)?;
+            tests.push(self.membership(Some(kind), value, items));
+        }
+        let any = tests.into_iter().reduce(|left, right| connective(left, right, true));
+        Ok(any.expect("a list has an item"))
+    }
+
+    /// Builds `IN` for a value and items of one type.
+    fn membership(
+        &self,
+        kind: Option<SqlType>,
+        value: TypedExpr,
+        items: Vec<TypedExpr>,
+    ) -> TypedExpr {
         // The order of doubles distinguishes values that are equal.
         let has_total_order = kind.is_some_and(|kind| !kind.is_floating());
         let constants: Option<Vec<_>> =
@@ -188,7 +247,7 @@ impl Compiler<'_> {
         {
             sorted.sort();
             let missing = if sorted[0].is_null() { Datum::Null } else { Datum::Boolean(false) };
-            return Ok(self.predicate(self.strict_call(
+            return self.predicate(self.strict_call(
                 SqlType::Boolean,
                 vec![value],
                 move |values| {
@@ -196,11 +255,11 @@ impl Compiler<'_> {
                         .binary_search(&values[0])
                         .map_or(missing.clone(), |_| Datum::Boolean(true)))
                 },
-            )));
+            ));
         }
         let rules = self.rules;
         let form = Form::In(value.clone(), items.clone(), rules);
-        Ok(self.predicate(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
+        self.predicate(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
             let expected = (value.eval)(scope)?;
             let mut result = Some(false);
             for item in &items {
@@ -212,7 +271,7 @@ impl Compiler<'_> {
                 }
             }
             Ok(truth(result))
-        })))
+        }))
     }
 
     pub(super) fn like(
@@ -223,8 +282,7 @@ impl Compiler<'_> {
     ) -> Result<TypedExpr> {
         // Only the value keeps the spaces of a `CHAR`.
         let value = self.like_operand(value)?;
-        let is_padded = matches!(value.kind, Some(SqlType::Char(_)));
-        let value = if is_padded { self.as_text(value)? } else { value };
+        let value = self.with_padding(value)?;
         let mut pattern = self.like_operand(pattern)?;
         if matches!(pattern.kind, Some(SqlType::Char(_))) {
             pattern = self.convert(pattern, SqlType::String)?;
@@ -246,6 +304,11 @@ impl Compiler<'_> {
                 value.with_value(scope, text_of)??.zip(pattern.with_value(scope, text_of)??);
             Ok(truth(texts.map(|(text, pattern)| Pattern::new(&pattern, escape).matches(&text))))
         }))
+    }
+
+    /// Converts a `CHAR` to text that has its trailing spaces.
+    pub(super) fn with_padding(&self, text: TypedExpr) -> Result<TypedExpr> {
+        if matches!(text.kind, Some(SqlType::Char(_))) { self.as_text(text) } else { Ok(text) }
     }
 
     fn like_operand(&mut self, operand: &Expr) -> Result<TypedExpr> {
@@ -293,14 +356,35 @@ impl Compiler<'_> {
         otherwise: Option<&Expr>,
         condition: impl Fn(&mut Self, &Expr) -> Result<TypedExpr>,
     ) -> Result<TypedExpr> {
-        let conditions: Vec<_> =
-            whens.iter().map(|(when, _)| condition(self, when)).collect::<Result<_>>()?;
-        let values: Vec<_> = whens.iter().map(|(_, then)| then).chain(otherwise).collect();
+        let mut conditions = Vec::new();
+        for (when, _) in whens {
+            conditions.push(if conditions.is_empty() {
+                condition(self, when)?
+            } else {
+                self.in_branch(|compiler| condition(compiler, when))?
+            });
+        }
+        let (kind, mut results) =
+            self.in_branch(|compiler| compiler.case_results(whens, otherwise))?;
+        let otherwise = otherwise.and_then(|_| results.pop());
+        Ok(case(kind, conditions.into_iter().zip(results).collect(), otherwise))
+    }
+
+    /// Converts the results of `CASE`, with the default last, to their common type.
+    fn case_results(
+        &mut self,
+        whens: &[(Expr, Expr)],
+        otherwise: Option<&Expr>,
+    ) -> Result<(Option<SqlType>, Vec<TypedExpr>)> {
+        let mut values: Vec<_> = whens.iter().map(|(_, then)| then).chain(otherwise).collect();
         let mut results: Vec<_> =
             values.iter().map(|value| self.compile_item(value)).collect::<Result<_>>()?;
         let mut kind = results.iter().find_map(|result| result.kind.clone());
         let differs = |result: &TypedExpr| result.kind.is_some() && result.kind != kind;
         if let Some(index) = results.iter().position(differs) {
+            // PostgreSQL considers the default's type first.
+            let shift = usize::from(otherwise.is_some() && self.rules == Rules::Postgresql);
+            values.rotate_right(shift);
             let Ok(common) = self.coerce_to_common_type(&values) else {
                 return Err(case_mismatch(
                     whens.get(index),
@@ -309,12 +393,12 @@ impl Compiler<'_> {
                 ));
             };
             (kind, results) = common;
+            results.rotate_left(shift);
         }
         if kind.is_none() && !self.is_standard() {
             refuse!("Invalid Case expression. All case branches have a NULL type");
         }
-        let otherwise = otherwise.and_then(|_| results.pop());
-        Ok(case(kind, conditions.into_iter().zip(results).collect(), otherwise))
+        Ok((kind, results))
     }
 }
 

@@ -9,7 +9,8 @@ use crate::parser::syntax::Expr;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
-    pub(super) fn array(&mut self, items: &[Expr]) -> Result<TypedExpr> {
+    /// Converts the items of an array to their common type, which it also returns.
+    pub(super) fn array_items(&mut self, items: &[Expr]) -> Result<(SqlType, Vec<TypedExpr>)> {
         if items.is_empty() {
             refuse!(
                 "Array constructor cannot be empty. Please supply at least one element (see \
@@ -24,7 +25,7 @@ impl Compiler<'_> {
                  desired type."
             );
         };
-        Ok(self.build_array(SqlType::array(kind), typed))
+        Ok((kind, typed))
     }
 
     /// Wraps an element of an array, map or struct so that, by default, an error sets only that

@@ -58,9 +58,12 @@ impl Compiler<'_> {
                 "A subscript of JSONB is a string or an integer, not {kind}."
             );
         }
-        Ok(self.strict_call(SqlType::Jsonb, vec![document, step], |values| {
-            let Datum::Jsonb(document) = &values[0] else { return Ok(Datum::Null) };
-            Ok(document.child(&values[1].to_string()).cloned().map_or(Datum::Null, Datum::jsonb))
-        }))
+        // As in PostgreSQL, the step is not evaluated for a document that is NULL.
+        Ok(self.memory_limit.apply_to(TypedExpr::new(SqlType::Jsonb, move |scope| {
+            let Datum::Jsonb(document) = (document.eval)(scope)? else { return Ok(Datum::Null) };
+            let step = (step.eval)(scope)?;
+            let child = document.child(&step.to_string()).filter(|_| !step.is_null());
+            Ok(child.cloned().map_or(Datum::Null, Datum::jsonb))
+        })))
     }
 }

@@ -7,7 +7,9 @@ mod coerce;
 mod compile;
 mod conditions;
 mod constructors;
+mod details;
 mod dialect;
+mod dimensions;
 mod form;
 mod insert_values;
 mod json;
@@ -36,6 +38,7 @@ use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
+pub use details::TypeDetails;
 pub use form::{Call, Form};
 pub use like::Pattern;
 use memory::MemoryLimit;
@@ -57,6 +60,8 @@ pub struct TypedExpr {
     pub eval: Eval,
     /// Indexes of the columns that the expression reads.
     pub used_columns: Arc<[usize]>,
+    /// Whether the expression is a string literal, which takes its type from its context.
+    is_untyped: bool,
 }
 
 /// The value used for a column missing from the row.
@@ -76,7 +81,13 @@ impl TypedExpr {
         eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
     ) -> Self {
         let form = Arc::new(form);
-        Self { kind: kind.into(), form, eval: Arc::new(eval), used_columns: Arc::default() }
+        Self {
+            kind: kind.into(),
+            form,
+            eval: Arc::new(eval),
+            used_columns: Arc::default(),
+            is_untyped: false,
+        }
     }
 
     /// Creates an expression that reads a column.
@@ -196,6 +207,10 @@ pub struct Compiler<'c> {
     pub memory_limit: MemoryLimit,
     /// The `BIGINT` columns that hold a record's time, which PostgreSQL's language converts.
     pub record_times: Vec<usize>,
+    /// The details of each column's type. Only PostgreSQL's language has them.
+    pub details: Vec<TypeDetails>,
+    /// Whether the current expression is in a branch, which raises nothing unless it is taken.
+    is_in_branch: bool,
     /// The compiled items of lists, by address. Finding a list's common type and converting to it
     /// both need the items, and lists can be nested.
     items: BTreeMap<*const Expr, TypedExpr>,
@@ -224,6 +239,8 @@ impl<'c> Compiler<'c> {
             statement_time: None,
             memory_limit: MemoryLimit::KSQLDB,
             record_times: Vec::new(),
+            details: Vec::new(),
+            is_in_branch: false,
             items: BTreeMap::new(),
             variables: Vec::new(),
             view_zone: None,
@@ -259,6 +276,14 @@ impl<'c> Compiler<'c> {
         Ok(typed)
     }
 
+    /// Compiles the parts of an expression that some rows do not evaluate.
+    fn in_branch<T>(&mut self, compile: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = std::mem::replace(&mut self.is_in_branch, self.rules == Rules::Postgresql);
+        let compiled = compile(self);
+        self.is_in_branch = outer;
+        compiled
+    }
+
     /// Converts a value to a type, unless it has that type.
     fn convert_other(&self, inner: TypedExpr, kind: &SqlType) -> Result<TypedExpr> {
         if inner.kind.as_ref() == Some(kind) {
@@ -271,8 +296,18 @@ impl<'c> Compiler<'c> {
     /// Converts a value to a type. Under the standard rules, a constant that does not fit is an error.
     fn convert(&self, inner: TypedExpr, kind: SqlType) -> Result<TypedExpr> {
         if let Some(value) = inner.as_literal().filter(|_| self.is_standard()) {
-            let value = self.convert_value(value, &kind).map_err(operation_error)?;
-            return Ok(TypedExpr::literal(Some(kind), value));
+            // PostgreSQL reads a string literal while parsing, but applies a precision later.
+            let is_readable = || {
+                !inner.is_untyped
+                    || kind.is_decimal() && self.convert_value(value, &SqlType::Numeric).is_ok()
+            };
+            return match self.convert_value(value, &kind) {
+                Ok(value) => Ok(TypedExpr::literal(Some(kind), value)),
+                Err(message) if self.is_in_branch && is_readable() => {
+                    Ok(TypedExpr::new(kind, move |_| Err(message.clone())))
+                }
+                Err(message) => Err(operation_error(message)),
+            };
         }
         let is_instant = |kind: &SqlType| kind.has_zone() || *kind == SqlType::Timestamp;
         if inner.kind.iter().chain([&kind]).any(is_instant)

@@ -3,7 +3,7 @@
 use super::Compiler;
 use crate::error::Result;
 use crate::parser::Placeholder;
-use crate::parser::syntax::{Arithmetic, Expr};
+use crate::parser::syntax::{Arithmetic, Expr, LIST};
 use crate::types::SqlType;
 
 impl Compiler<'_> {
@@ -16,6 +16,7 @@ impl Compiler<'_> {
             }
             Expr::In(value, items) => self.infer_alike(std::iter::once(&**value).chain(items))?,
             Expr::Array(items) => self.infer_alike(items.iter())?,
+            Expr::Call(name, items) if name == LIST => self.infer_alike(items.iter())?,
             Expr::Arithmetic(operator, left, right) => {
                 self.infer_operand(*operator, left, right)?;
                 self.infer_operand(*operator, right, left)?;
@@ -28,6 +29,9 @@ impl Compiler<'_> {
             Expr::Like(value, pattern, _) => {
                 infer(value, &SqlType::String);
                 infer(pattern, &SqlType::String);
+            }
+            Expr::Cast(inner, SqlType::Array(element)) if let Expr::Array(items) = &**inner => {
+                items.iter().for_each(|item| infer(item, element));
             }
             Expr::Cast(inner, kind) => infer(inner, kind),
             Expr::Subscript(collection, index) if untyped(index).is_some() => {

@@ -90,7 +90,14 @@ pub(super) fn convert(value: &Datum, to: &SqlType, zone: &Zone) -> Option<CallRe
             } else {
                 text_form::array_elements
             };
-            let elements = split(text).ok_or_else(invalid);
+            let elements = split(text).ok_or_else(|| match text_form::inner_arrays(text) {
+                Some(_) if text.matches('{').nth(1).is_some() => {
+                    "An array literal with several dimensions is not supported. Write \
+                            ARRAY[ARRAY[...]]"
+                        .to_owned()
+                }
+                _ => invalid(),
+            });
             elements.and_then(|texts| texts.into_iter().map(element).collect()).map(Datum::Array)
         }
         (Datum::String(text), SqlType::Numeric) => {

@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 286] = [
+const DESCRIPTIONS: [(&str, &str); 287] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     (
@@ -125,6 +125,7 @@ const DESCRIPTIONS: [(&str, &str); 286] = [
         "DATE_TRUNC",
         "The start of a unit, such as 'month', 'week', 'day' or 'hour'. The time zone defaults to the session's, or to UTC in a ksqlDB statement.",
     ),
+    ("DECODE", "The bytes of a text in 'hex', 'base64' or 'escape'. Not in ksqlDB statements."),
     ("DEGREES", "Converts radians to degrees."),
     ("DIV", "The integer part of a quotient. Not in ksqlDB statements."),
     (

@@ -4,7 +4,9 @@ use ottla_java::decimal::{Decimal, Rounding};
 
 use super::{CallResult, FunctionContext, FunctionRegistry, double_arg, integer_arg};
 use crate::datum::Datum;
+use crate::expression::operators::evaluate_comparison;
 use crate::functions::signature::ordered_types;
+use crate::parser::syntax::Comparison;
 use crate::rules::Rules;
 use crate::types::SqlType;
 
@@ -244,10 +246,21 @@ fn register_conversions(functions: &mut FunctionRegistry) {
 
 pub(super) fn register_extremes(functions: &mut FunctionRegistry, rules: Rules) {
     let order = move |left: &&Datum, right: &&Datum| rules.collation().compare(left, right);
-    let kinds: Vec<_> =
-        if rules == Rules::Postgresql { vec!["T"] } else { ordered_types(rules).collect() };
+    if rules == Rules::Postgresql {
+        for (name, operator) in [("GREATEST", Comparison::Greater), ("LEAST", Comparison::Less)] {
+            functions.add_lenient(name, "T, T...", "T", move |a| {
+                // Of equal values such as 1.0 and 1.00, PostgreSQL keeps the first.
+                let extreme = a.iter().filter(|value| !value.is_null()).reduce(|best, next| {
+                    let is_better = evaluate_comparison(operator, next, best, rules) == Some(true);
+                    if is_better { next } else { best }
+                });
+                Ok(extreme.cloned().unwrap_or_default())
+            });
+        }
+        return;
+    }
     let standard = ["INTERVAL", "UUID", "BOOLEAN"].into_iter().filter(|_| rules == Rules::Standard);
-    for kind in kinds.into_iter().chain(standard) {
+    for kind in ordered_types(rules).chain(standard) {
         let params = format!("{kind}, {kind}...");
         functions.add_lenient("GREATEST", &params, kind, move |a| {
             Ok(a.iter().filter(|value| !value.is_null()).max_by(order).cloned().unwrap_or_default())

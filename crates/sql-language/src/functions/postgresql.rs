@@ -2,6 +2,7 @@
 //! meaning there. Each replaces all overloads of ksqlDB's function with the same name.
 
 mod arrays;
+mod bytes;
 mod case;
 mod checks;
 mod concatenation;
@@ -51,6 +52,7 @@ pub(super) fn register(
     numbers::register(functions, shared);
     rounding::register(functions);
     strings::register(functions);
+    bytes::register(functions, shared);
     regex::register(functions);
     time::register(functions, function_context);
     functions.add_lenient("NULLIF", "T, T", "T", |a| {

@@ -266,6 +266,8 @@ pub fn common_type(left: &SqlType, right: &SqlType, rules: Rules) -> Option<SqlT
         (SqlType::Array(left), SqlType::Array(right)) => {
             common_type(left, right, rules).map(SqlType::array)
         }
+        // The string types all convert to each other, so the first one decides.
+        (SqlType::Char(_), SqlType::String) => Some(SqlType::Char(0)),
         (SqlType::Real, other) | (other, SqlType::Real)
             if other.is_numeric() && !other.is_floating() =>
         {

@@ -297,10 +297,6 @@ impl Parser<'_> {
             _ if value == Expr::Array(Vec::new()) && matches!(kind, SqlType::Array(_)) => {
                 Expr::constant(Datum::array([]), &kind)
             }
-            Some(_) if kind.is_nested() => {
-                let construct = "A cast to an array with a length or a precision";
-                return Err(self.unsupported(first.location, construct, "Remove it."));
-            }
             Some(limit) => {
                 Expr::call(TYPE_LIMIT, [Expr::Cast(Box::new(value), kind), Expr::Literal(limit)])
             }

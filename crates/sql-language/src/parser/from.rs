@@ -1,6 +1,8 @@
 //! Parses the `FROM` clause: sources and joins.
 
-use super::syntax::{ELEMENTS, Expr, FromBody, FromSource, JoinClause, JoinForm, JoinType, Within};
+use super::syntax::{
+    ALL_MATCHES, ELEMENTS, Expr, FromBody, FromSource, JoinClause, JoinForm, JoinType, LIST, Within,
+};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
@@ -132,7 +134,7 @@ impl Parser<'_> {
             let array = match array_function(&name) {
                 Some(function) => Expr::call(function, arguments),
                 None if is_set_function(&name) => Expr::call(&name, arguments),
-                None => Expr::Array(vec![Expr::call(&name, arguments)]),
+                None => Expr::call(LIST, [Expr::call(&name, arguments)]),
             };
             (self.folded(&name), self.unnest(vec![array]))
         } else if self.is_symbol(0, "(") && !self.is_parenthesized_query(0) {
@@ -217,6 +219,7 @@ impl Parser<'_> {
 pub(super) fn array_function(name: &str) -> Option<&'static str> {
     match name {
         "GENERATE_SERIES" => Some("ARRAY_SERIES"),
+        "REGEXP_MATCHES" => Some(ALL_MATCHES),
         "REGEXP_SPLIT_TO_TABLE" => Some("REGEXP_SPLIT_TO_ARRAY"),
         "STRING_TO_TABLE" => Some("STRING_TO_ARRAY"),
         _ => None,

@@ -1,6 +1,6 @@
 //! Parses comparisons and the other predicates.
 
-use super::syntax::{ANY_OF, Comparison, Expr, SubqueryKind};
+use super::syntax::{ANY_OF, Comparison, Expr, PADDED, SubqueryKind};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::Result;
@@ -18,7 +18,8 @@ impl Parser<'_> {
                 TokenKind::Symbol(">=") => self.comparison(Comparison::GreaterOrEqual, left)?,
                 TokenKind::Symbol(symbol @ ("~" | "~*" | "!~" | "!~*")) => {
                     self.next();
-                    let mut arguments = vec![left, self.operand(Self::value_expression)?];
+                    let mut arguments =
+                        vec![self.padded(left), self.operand(Self::value_expression)?];
                     arguments
                         .extend(symbol.ends_with('*').then(|| Expr::Literal(Datum::string("i"))));
                     negated_if(symbol.starts_with('!'), Expr::call("REGEXP_LIKE", arguments))
@@ -28,7 +29,7 @@ impl Parser<'_> {
                     let pattern = self.operand(Self::value_expression)?;
                     negated_if(
                         symbol.starts_with('!'),
-                        like(left, pattern, None, symbol.ends_with('*')),
+                        self.like(left, pattern, None, symbol.ends_with('*')),
                     )
                 }
                 TokenKind::Word(ref word) if !self.is_ksqldb && word == "ISNULL" => {
@@ -113,13 +114,16 @@ impl Parser<'_> {
             if self.eat_keyword("ESCAPE") {
                 arguments.push(self.value_expression()?);
             }
-            Expr::call("REGEXP_LIKE", [left, Expr::call("SIMILAR_TO_ESCAPE", arguments)])
+            Expr::call(
+                "REGEXP_LIKE",
+                [self.padded(left), Expr::call("SIMILAR_TO_ESCAPE", arguments)],
+            )
         } else {
             let ignores_case = self.is_keyword(0, "ILIKE");
             self.next();
             let pattern = self.value_expression()?;
             let escape = if self.eat_keyword("ESCAPE") { Some(self.escape()?) } else { None };
-            like(left, pattern, escape, ignores_case)
+            self.like(left, pattern, escape, ignores_case)
         };
         Ok(negated_if(is_negated, parsed))
     }
@@ -154,15 +158,21 @@ impl Parser<'_> {
                 .error_at(location, &format!("ESCAPE must be a single character, but was {text}"))),
         }
     }
-}
 
-fn like(text: Expr, pattern: Expr, escape: Option<char>, ignores_case: bool) -> Expr {
-    if !ignores_case {
-        return Expr::Like(Box::new(text), Box::new(pattern), escape);
+    fn like(&self, text: Expr, pattern: Expr, escape: Option<char>, ignores_case: bool) -> Expr {
+        if !ignores_case {
+            return Expr::Like(Box::new(text), Box::new(pattern), escape);
+        }
+        let lowercase = |text| Box::new(Expr::call("LOWER", [text]));
+        let escape = escape.unwrap_or('\\').to_ascii_lowercase();
+        Expr::Like(lowercase(self.padded(text)), lowercase(pattern), Some(escape))
     }
-    let lowercase = |text| Box::new(Expr::call("LOWER", [text]));
-    let escape = escape.unwrap_or('\\').to_ascii_lowercase();
-    Expr::Like(lowercase(text), lowercase(pattern), Some(escape))
+
+    /// Keeps the trailing spaces of a `CHAR`, which a function's argument loses.
+    fn padded(&self, text: Expr) -> Expr {
+        let is_untyped = matches!(text, Expr::Literal(Datum::String(_)) | Expr::Placeholder(_));
+        if self.is_ksqldb || is_untyped { text } else { Expr::call(PADDED, [text]) }
+    }
 }
 
 fn negated_if(is_negated: bool, condition: Expr) -> Expr {

@@ -7,9 +7,10 @@ use super::lexer::scan;
 use super::query::unit_milliseconds;
 use super::syntax::{
     ANY_OF, AggregateExpr, Arithmetic, Comparison, CreateAs, ELEMENTS, Emit, Expr, FrameBound,
-    FrameDistance, FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, OrderItem,
-    Over, Query, SLICE, SelectItem, SourceKind, Subquery, SubqueryKind, TYPE_LIMIT, UNNAMED,
-    WindowFrame, WindowFunction, WindowKind, Within, is_operator,
+    FrameDistance, FrameUnit, FromBody, FromSource, JoinClause, JoinForm, JoinType, LIST,
+    OrderItem, Over, PADDED, Query, SLICE, SelectItem, SourceKind, Subquery, SubqueryKind,
+    TYPE_LIMIT, UNNAMED, WITH_DETAILS, WindowFrame, WindowFunction, WindowKind, Within,
+    is_operator,
 };
 use super::{TokenKind, is_plain_name};
 use crate::datum::Datum;
@@ -163,7 +164,9 @@ impl Expr {
             Self::Call(name, operands) if is_operator(name) && operands.len() == 2 => {
                 write!(f, "({} {name} {})", operands[0], operands[1])
             }
-            Self::Call(name, parts) if name == TYPE_LIMIT || name == ELEMENTS => {
+            Self::Call(name, parts)
+                if [ELEMENTS, PADDED, TYPE_LIMIT, WITH_DETAILS].contains(&&name[..]) =>
+            {
                 write!(f, "{}", parts[0])
             }
             Self::Call(name, parts)
@@ -175,6 +178,7 @@ impl Expr {
             Self::Call(name, parts) if name == SLICE && parts.len() == 3 => {
                 write!(f, "{}[{}:{}]", parts[0], parts[1], parts[2])
             }
+            Self::Call(name, items) if name == LIST => write!(f, "ARRAY[{}]", list(items)),
             Self::Aggregate(call) => write!(f, "{call}"),
             Self::Over(over) => write!(f, "{over}"),
             Self::Interval(length, _) => f.write_str(&interval_literal(*length)),

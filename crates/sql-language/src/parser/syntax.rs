@@ -22,6 +22,16 @@ pub const ANY_OF: &str = "any of";
 /// The function that follows a cast to `VARCHAR(n)` or `TIMESTAMP(p)`, and applies the limit in its
 /// second argument.
 pub const TYPE_LIMIT: &str = "type limit";
+/// The limit of a `VARCHAR` without a length.
+pub const UNLIMITED: u32 = i32::MAX as u32;
+/// The function that gives a value the [details](crate::expression::TypeDetails) of another type.
+pub const WITH_DETAILS: &str = "with details";
+/// The function for a `CHAR` with its trailing spaces, which patterns match. It keeps other values.
+pub const PADDED: &str = "padded text";
+/// The function for an array of rows. Unlike `ARRAY[…]`, it accepts any inner arrays.
+pub const LIST: &str = "list of";
+/// The function for the rows of `REGEXP_MATCHES`.
+pub const ALL_MATCHES: &str = "regexp_matches";
 /// The function for the elements of all dimensions of an array.
 pub const ELEMENTS: &str = "elements of";
 /// The function that evaluates its first argument in the time zone that its second one names.
@@ -359,7 +369,7 @@ pub struct ColumnDefinition {
 pub struct ColumnRule {
     /// `NOT NULL`
     pub is_required: bool,
-    /// The length of a `VARCHAR`, or the precision of a time.
+    /// The length of a `VARCHAR`, which can be [`UNLIMITED`], or the precision of a time.
     pub limit: Option<u32>,
     /// The text of the `DEFAULT` expression.
     pub default: Option<String>,

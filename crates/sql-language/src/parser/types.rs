@@ -4,7 +4,7 @@ use ottla_java::similar::nearest;
 
 use super::cursor::Parser;
 use super::lexer::TokenKind;
-use super::syntax::Location;
+use super::syntax::{Location, UNLIMITED};
 use crate::error::{Error, Result, SqlState};
 use crate::interval::Unit;
 use crate::types::SqlType;
@@ -64,13 +64,15 @@ impl Parser<'_> {
         let TokenKind::Word(name) = &self.peek().kind else { return None };
         let is_varying = self.is_keyword(1, "VARYING");
         let start = 1 + usize::from(is_varying);
-        let has_limit = is_varying
-            || matches!(&name[..], "INTERVAL" | "TIME" | "TIMESTAMP" | "TIMESTAMPTZ" | "VARCHAR");
+        let is_varchar = is_varying || name == "VARCHAR";
+        let has_limit =
+            is_varchar || matches!(&name[..], "INTERVAL" | "TIME" | "TIMESTAMP" | "TIMESTAMPTZ");
         self.peek_nth(start + 1)
             .text
             .parse()
             .ok()
             .filter(|_| has_limit && self.is_symbol(start, "("))
+            .or(is_varchar.then_some(UNLIMITED))
     }
 
     /// Parses the rest of a type that differs from ksqlDB's type with the same name.

@@ -18,6 +18,7 @@ use crate::catalog::Source;
 use crate::datetime::{Zone, session_zone};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
+use crate::expression::TypeDetails;
 use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
 use crate::interval::Interval;
@@ -70,6 +71,7 @@ pub(super) struct Column {
     pub role: Role,
     /// Whether the values are the milliseconds of a record's time or of its window.
     pub is_record_time: bool,
+    pub details: TypeDetails,
 }
 
 /// The planner's knowledge of a column's values.
@@ -352,8 +354,25 @@ impl<'p> Graph<'p> {
             kind,
             role,
             is_record_time: false,
+            details: TypeDetails::default(),
         });
         self.columns.len() - 1
+    }
+
+    /// Sets the details of a column's type to those of the expression that computes it.
+    pub fn inherit_details(&mut self, column: ColumnId, expression: &Expr) {
+        let details = self.details_of(expression).for_type(&self.columns[column].kind);
+        self.columns[column].details = details;
+    }
+
+    pub fn details_of(&self, expression: &Expr) -> TypeDetails {
+        if !self.is_postgresql() {
+            return TypeDetails::default();
+        }
+        TypeDetails::of(expression, &|leaf| match leaf {
+            Expr::Resolved(column) | Expr::Outer(column) => self.columns[*column].details,
+            _ => TypeDetails::default(),
+        })
     }
 
     /// Adds a relation. Fails if the query becomes too large.
@@ -497,6 +516,7 @@ impl<'p> Graph<'p> {
             compiler.record_times = (0..layout.len())
                 .filter(|index| self.columns[layout[*index]].is_record_time)
                 .collect();
+            compiler.details = layout.iter().map(|id| self.columns[*id].details).collect();
         }
         Ok(Scalar { typed: compiler.compile(&named)?, text: self.text(expression) })
     }

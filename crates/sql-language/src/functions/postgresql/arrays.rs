@@ -1,4 +1,4 @@
-//! The operators and functions of arrays. An array has one dimension, whose first position is 1.
+//! The operators and functions of arrays. The first position in each dimension is 1.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -54,8 +54,9 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
 fn register_comparisons(functions: &mut FunctionRegistry) {
     /// Yields whether each element of the second array is in the first. NULL is in no array.
     fn found<'a>(within: &'a [Datum], elements: &'a [Datum]) -> impl Iterator<Item = bool> {
-        let within: BTreeSet<_> = within.iter().filter(|value| !value.is_null()).collect();
-        elements.iter().map(move |element| within.contains(element))
+        let within: BTreeSet<_> =
+            leaves(within).into_iter().filter(|value| !value.is_null()).collect();
+        leaves(elements).into_iter().map(move |element| within.contains(element))
     }
     type Test = fn(&[Datum], &[Datum]) -> bool;
     let operators: [(&str, Test); 3] = [
@@ -123,16 +124,29 @@ fn register_bounds(functions: &mut FunctionRegistry) {
     ];
     for (name, bound) in bounds {
         functions.add_strict(name, "ARRAY<T>, INTEGER", "INTEGER", move |a| {
-            match (array_arg(a, 0), integer_arg(a, 1)) {
-                // An empty array has no dimension.
-                ([], _) => Ok(Datum::Null),
-                (elements, 1) => Ok(count(bound(elements.len()))),
-                ([Datum::Array(_), ..], 2..) => Err("An array has only one dimension".to_owned()),
-                _ => Ok(Datum::Null),
-            }
+            let length = dimension_length(array_arg(a, 0), integer_arg(a, 1))?;
+            Ok(length.map_or(Datum::Null, |length| count(bound(length))))
         });
     }
     // PostgreSQL lacks this overload.
     functions
         .add_strict("ARRAY_LENGTH", "ARRAY<T>", "INTEGER", |a| Ok(count(array_arg(a, 0).len())));
+}
+
+/// Returns the length of a dimension, if the array has it. An empty array has none.
+fn dimension_length(elements: &[Datum], dimension: i64) -> Result<Option<usize>, String> {
+    if dimension <= 1 {
+        return Ok(Some(elements.len()).filter(|length| dimension == 1 && *length > 0));
+    }
+    let mut lengths = BTreeSet::new();
+    for element in elements {
+        lengths.insert(match element {
+            Datum::Array(inner) => dimension_length(inner, dimension - 1)?,
+            _ => None,
+        });
+    }
+    if lengths.len() > 1 {
+        return Err("The inner arrays lack matching dimensions".to_owned());
+    }
+    Ok(lengths.pop_first().flatten())
 }

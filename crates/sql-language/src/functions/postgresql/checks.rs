@@ -5,6 +5,7 @@ use super::{format, regex, rounding, time};
 use crate::datum::{Datum, ELEMENT_BYTES, heap_bytes};
 use crate::functions::growth::Growth;
 use crate::functions::{self, array_arg, string_arg};
+use crate::parser::syntax::ALL_MATCHES;
 use crate::types::SqlType;
 
 /// Checks the constant argument with this index. `constants` has `None` for the other arguments.
@@ -19,6 +20,8 @@ pub fn check_constant(
         return outcome;
     }
     match (function, index, value.as_str()) {
+        // Only ksqlDB's overload has ksqlDB's encodings.
+        ("ENCODE", ..) if constants.len() == 2 => Ok(()),
         ("FORMAT", 0, Some(template)) => format::check_template(template),
         ("SUBSTR", 1, Some(text)) if text.parse::<i32>().is_ok() => {
             functions::check_constant(function, index, value)
@@ -43,6 +46,7 @@ pub fn growth(function: &str) -> Option<Growth> {
             Datum::Jsonb(document) => document.size() / 4 * document.depth(),
             _ => 0,
         },
+        ALL_MATCHES => regex::matches_growth,
         "REGEXP_REPLACE" => regex::replace_growth,
         "REGEXP_SPLIT_TO_ARRAY" => regex::split_growth,
         "STRING_TO_ARRAY" => return functions::growth::growth("SPLIT"),

@@ -1,127 +1,242 @@
-//! The templates with which `TO_CHAR` formats numbers.
+//! The templates with which `TO_CHAR` formats numbers, in the locale `C`.
 
-use ottla_java::decimal::Rounding;
+mod digits;
+mod writer;
 
 use crate::datum::Datum;
+use digits::{Digits, roman, scientific};
+use writer::Writer;
 
-const UNSUPPORTED: &str = "A number's template supports 9, 0, the separators , . G and D, the \
-    prefixes FM and S, the suffix MI, and currency signs, % and spaces around the digits";
-const LITERALS: [char; 6] = ['$', '€', '£', '¥', '%', ' '];
-/// PostgreSQL drops a double's decimal places beyond this number of digits.
-const DOUBLE_DIGITS_MAX: usize = 15;
+/// Limits the work for one number.
+const DIGITS_MAX: usize = 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
+enum Symbol {
+    /// `9`, or `0` if `is_required`.
+    Digit {
+        is_required: bool,
+    },
+    Point,
+    GroupSeparator,
+    /// `S`
+    Sign,
+    /// `MI`
+    Minus,
+    /// `PL`
+    Plus,
+    /// `SG`
+    PlusOrMinus,
+    /// `PR`
+    Brackets,
+    /// `FM`
+    Unpadded,
+    /// `V`
+    Shift,
+    /// `EEEE`
+    Exponent,
+    Roman {
+        is_lowercase: bool,
+    },
+    Ordinal {
+        is_lowercase: bool,
+    },
+    /// A keyword that PostgreSQL accepts and ignores.
+    Ignored,
+    Literal(char),
+}
+
+/// Each keyword also exists in lowercase. A longer one precedes its prefix.
+const KEYWORDS: [(&str, Symbol); 20] = [
+    ("9", Symbol::Digit { is_required: false }),
+    ("0", Symbol::Digit { is_required: true }),
+    (".", Symbol::Point),
+    (",", Symbol::GroupSeparator),
+    ("B", Symbol::Ignored),
+    ("C", Symbol::Ignored),
+    ("D", Symbol::Point),
+    ("EEEE", Symbol::Exponent),
+    ("FM", Symbol::Unpadded),
+    ("G", Symbol::GroupSeparator),
+    // The locale has no currency symbol.
+    ("L", Symbol::Literal(' ')),
+    ("MI", Symbol::Minus),
+    ("PL", Symbol::Plus),
+    ("PR", Symbol::Brackets),
+    ("RN", Symbol::Roman { is_lowercase: false }),
+    ("SG", Symbol::PlusOrMinus),
+    ("SP", Symbol::Ignored),
+    ("S", Symbol::Sign),
+    ("TH", Symbol::Ordinal { is_lowercase: false }),
+    ("V", Symbol::Shift),
+];
+
+/// The notation of a sign that is next to the digits.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Sign {
     /// A minus or a space before the first digit.
+    #[default]
     Default,
-    /// A minus or a plus before the first digit.
-    Explicit,
-    /// A minus or a space after the last digit.
-    Trailing,
+    /// A minus or a plus, which follows the digits unless an integer digit follows its symbol.
+    Explicit {
+        preceding_digits: usize,
+    },
+    Brackets,
 }
 
-pub(super) struct NumberTemplate<'a> {
-    /// False if the template starts with `FM`.
-    is_padded: bool,
-    prefix: &'a str,
+#[derive(Default)]
+pub(super) struct NumberTemplate {
+    symbols: Vec<Symbol>,
+    /// The digits before the point, or before `V`.
+    integer_digits: usize,
+    fraction_digits: usize,
+    /// The digits after `V`, each of which multiplies the number by ten.
+    shifted_digits: usize,
+    /// The position from which leading zeros are written.
+    first_zero: Option<usize>,
+    /// The number of digits up to the last `0`.
+    zeros_end: usize,
     sign: Sign,
-    /// The digits and group separators before the decimal point.
-    integer: &'a str,
-    fraction: &'a str,
-    suffix: &'a str,
+    has_minus: bool,
+    has_plus: bool,
+    has_point: bool,
+    has_shift: bool,
+    has_exponent: bool,
+    is_unpadded: bool,
+    is_roman: bool,
 }
 
-impl<'a> NumberTemplate<'a> {
-    pub(super) fn new(template: &'a str) -> Result<Self, String> {
-        let unpadded = strip_keyword(template, "FM");
-        let text = unpadded.unwrap_or(template);
-        let (prefix, text) = text.split_at(text.len() - text.trim_start_matches(LITERALS).len());
-        let (text, suffix) = text.split_at(text.trim_end_matches(LITERALS).len());
-        let (sign, digits) = if let Some(digits) = strip_keyword(text, "S") {
-            (Sign::Explicit, digits)
-        } else if let Some(digits) = text.strip_suffix("MI").or_else(|| text.strip_suffix("mi")) {
-            (Sign::Trailing, digits)
-        } else {
-            (Sign::Default, text)
-        };
-        let (integer, fraction) = digits.split_once(['.', 'D', 'd']).unwrap_or((digits, ""));
-        let is_valid = integer.starts_with(is_digit)
-            && integer.ends_with(is_digit)
-            && digits.ends_with(is_digit)
-            && integer.chars().all(|next| "09,Gg".contains(next))
-            && fraction.chars().all(is_digit);
-        if !is_valid {
-            return Err(UNSUPPORTED.to_owned());
+impl NumberTemplate {
+    pub(super) fn new(mut text: &str) -> Result<Self, String> {
+        let mut template = Self::default();
+        let mut is_quoted = false;
+        while let Some(first) = text.chars().next() {
+            if !is_quoted && let Some((symbol, rest)) = keyword(text) {
+                template
+                    .add(symbol)
+                    .map_err(|reason| format!("Invalid template for a number: {reason}"))?;
+                text = rest;
+                continue;
+            }
+            text = &text[first.len_utf8()..];
+            match (first, text.chars().next()) {
+                ('"', _) => is_quoted = !is_quoted,
+                ('\\', Some(escaped)) if is_quoted || escaped == '"' => {
+                    template.symbols.push(Symbol::Literal(escaped));
+                    text = &text[escaped.len_utf8()..];
+                }
+                _ => template.symbols.push(Symbol::Literal(first)),
+            }
         }
-        Ok(Self { is_padded: unpadded.is_none(), prefix, sign, integer, fraction, suffix })
+        Ok(template)
+    }
+
+    fn add(&mut self, symbol: Symbol) -> Result<(), &'static str> {
+        let has_sign = self.sign != Sign::Default || self.has_minus || self.has_plus;
+        match symbol {
+            _ if self.has_exponent => return Err("EEEE must be its last keyword"),
+            Symbol::Digit { .. } if self.sign == Sign::Brackets => {
+                return Err("PR must follow the digits");
+            }
+            Symbol::Digit { is_required } => self.add_digit(is_required)?,
+            Symbol::Point if self.has_point => return Err("it has two decimal points"),
+            Symbol::Point if self.has_shift => return Err("a decimal point follows V"),
+            Symbol::Shift if self.has_point => return Err("V follows a decimal point"),
+            Symbol::Point => self.has_point = true,
+            Symbol::Shift => self.has_shift = true,
+            Symbol::Brackets if self.sign == Sign::Brackets => {}
+            Symbol::Sign | Symbol::Brackets if has_sign => return Err("it has two signs"),
+            Symbol::Sign => {
+                let preceding_digits =
+                    if self.has_point { usize::MAX } else { self.integer_digits };
+                self.sign = Sign::Explicit { preceding_digits };
+            }
+            Symbol::Brackets => self.sign = Sign::Brackets,
+            Symbol::Minus | Symbol::Plus | Symbol::PlusOrMinus => {
+                if matches!(self.sign, Sign::Explicit { .. }) {
+                    return Err("it has two signs");
+                }
+                self.has_minus |= symbol != Symbol::Plus;
+                self.has_plus |= symbol != Symbol::Minus;
+            }
+            Symbol::Exponent if has_sign || self.is_unpadded || self.is_roman || self.has_shift => {
+                return Err("EEEE can only follow digits and a decimal point");
+            }
+            Symbol::Exponent => self.has_exponent = true,
+            Symbol::Unpadded => self.is_unpadded = true,
+            Symbol::Roman { .. } => self.is_roman = true,
+            Symbol::GroupSeparator
+            | Symbol::Ordinal { .. }
+            | Symbol::Ignored
+            | Symbol::Literal(_) => {}
+        }
+        self.symbols.push(symbol);
+        Ok(())
+    }
+
+    fn add_digit(&mut self, is_required: bool) -> Result<(), &'static str> {
+        if is_required && !self.has_point {
+            self.first_zero.get_or_insert(self.integer_digits);
+        }
+        if self.has_point {
+            self.fraction_digits += 1;
+        } else if self.has_shift && !is_required {
+            self.shifted_digits += 1;
+        } else {
+            self.integer_digits += 1;
+        }
+        let digits = self.integer_digits + self.fraction_digits;
+        if is_required {
+            self.zeros_end = digits;
+        }
+        if digits + self.shifted_digits > DIGITS_MAX {
+            Err("it has too many digits")
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn format(&self, number: &Datum) -> Result<String, String> {
-        let rounded = self.round(number)?;
-        let is_negative = rounded.starts_with('-');
-        let (integer, fraction) = self.digits(rounded.trim_start_matches('-'));
-        let space = if self.is_padded { " " } else { "" };
-        let sign = match self.sign {
-            _ if is_negative => "-",
-            Sign::Explicit => "+",
-            _ => space,
-        };
-        let (leading, trailing) = if self.sign == Sign::Trailing { ("", sign) } else { (sign, "") };
-        let mut digits = integer.chars();
-        let mut padding = String::new();
-        let mut grouped = String::new();
-        for symbol in self.integer.chars() {
-            match if is_digit(symbol) { digits.next() } else { None } {
-                Some(digit) if digit != ' ' => grouped.push(digit),
-                None if !grouped.is_empty() => grouped.push(','),
-                _ => padding.push_str(space),
+        if self.has_exponent {
+            Ok(scientific(self, number))
+        } else if self.is_roman {
+            Ok(self.format_roman(&roman(number)?))
+        } else {
+            Writer::new(self, Digits::new(self, number)?).write()
+        }
+    }
+
+    /// Roman numerals have neither digits nor a sign.
+    fn format_roman(&self, numerals: &str) -> String {
+        let (width, space) = if self.is_unpadded { (0, "") } else { (digits::ROMAN_WIDTH, " ") };
+        let mut text = String::new();
+        for symbol in &self.symbols {
+            match symbol {
+                Symbol::Roman { is_lowercase: true } => {
+                    text += &format!("{:>width$}", numerals.to_lowercase());
+                }
+                Symbol::Roman { .. } => text += &format!("{numerals:>width$}"),
+                Symbol::GroupSeparator | Symbol::Minus | Symbol::Plus => text += space,
+                // PostgreSQL's text ends at the missing sign.
+                Symbol::PlusOrMinus => break,
+                Symbol::Literal(character) => text.push(*character),
+                _ => {}
             }
         }
-        let point = if self.fraction.is_empty() { "" } else { "." };
-        let Self { prefix, suffix, .. } = self;
-        Ok(format!("{prefix}{padding}{leading}{grouped}{point}{fraction}{trailing}{suffix}"))
-    }
-
-    fn round(&self, number: &Datum) -> Result<String, String> {
-        let places = self.fraction.len();
-        let too_long = || format!("Cannot format {number} with {places} decimal places");
-        if let Datum::Double(number) = number {
-            let integer_digits = format!("{:.0}", number.abs()).len();
-            let fits = places == 0 || integer_digits + places <= DOUBLE_DIGITS_MAX;
-            return (fits && number.is_finite())
-                .then(|| format!("{number:.places$}"))
-                .ok_or_else(too_long);
-        }
-        let (exact, places) =
-            number.as_decimal().zip(u8::try_from(places).ok()).ok_or_else(too_long)?;
-        Ok(exact.with_scale(places.into(), Rounding::HalfUp).plain())
-    }
-
-    /// Returns a digit or a space for each integer position, and the digits of the fraction.
-    fn digits(&self, magnitude: &str) -> (String, String) {
-        let (mut integer, mut fraction) = magnitude.split_once('.').unwrap_or((magnitude, ""));
-        let positions = self.integer.matches(is_digit).count();
-        if integer.len() > positions {
-            return ("#".repeat(positions), "#".repeat(fraction.len()));
-        }
-        if !self.is_padded {
-            let required = self.fraction.trim_end_matches('9').len();
-            fraction = &fraction[..fraction.trim_end_matches('0').len().max(required)];
-        }
-        if integer == "0" && !fraction.is_empty() {
-            integer = "";
-        }
-        let required = self.integer.matches(is_digit).skip_while(|digit| *digit == "9").count();
-        let zeros = "0".repeat(required.saturating_sub(integer.len()));
-        let spaces = " ".repeat(positions - zeros.len() - integer.len());
-        (format!("{spaces}{zeros}{integer}"), fraction.to_owned())
+        text
     }
 }
 
-fn is_digit(symbol: char) -> bool {
-    matches!(symbol, '0' | '9')
-}
-
-fn strip_keyword<'a>(text: &'a str, keyword: &str) -> Option<&'a str> {
-    text.strip_prefix(keyword).or_else(|| text.strip_prefix(&keyword.to_ascii_lowercase()))
+/// Returns the keyword at the start of a template, and the rest of the template.
+fn keyword(text: &str) -> Option<(Symbol, &str)> {
+    KEYWORDS.into_iter().find_map(|(word, symbol)| {
+        let (start, rest) = text.split_at_checked(word.len())?;
+        let is_lowercase = start != word;
+        let has_one_case = !is_lowercase || !start.contains(char::is_uppercase);
+        let symbol = match symbol {
+            Symbol::Roman { .. } => Symbol::Roman { is_lowercase },
+            Symbol::Ordinal { .. } => Symbol::Ordinal { is_lowercase },
+            other => other,
+        };
+        (start.eq_ignore_ascii_case(word) && has_one_case).then_some((symbol, rest))
+    })
 }

@@ -77,9 +77,10 @@ fn register_exact(functions: &mut FunctionRegistry) {
 }
 
 fn register_floating_point(functions: &mut FunctionRegistry) {
-    let unary: [(&str, fn(f64) -> DoubleResult); 13] = [
+    let unary: [(&str, fn(f64) -> DoubleResult); 14] = [
         ("ACOS", |x| in_domain(x, x.acos())),
         ("ASIN", |x| in_domain(x, x.asin())),
+        ("CBRT", |x| Ok(cube_root(x))),
         ("COS", |x| in_domain(x, x.cos())),
         ("COT", |x| in_domain(x, 1.0 / x.tan())),
         ("DEGREES", |x| in_range(x / RADIANS_PER_DEGREE, x.is_finite() && x != 0.0)),
@@ -144,6 +145,22 @@ fn square_root(number: f64) -> DoubleResult {
     } else {
         Ok(number.sqrt())
     }
+}
+
+/// Calls the C library, as PostgreSQL does and as Rust does for the other functions here. Rust links
+/// its own `cbrt`, whose last digit often differs, so this uses glibc's second name for the function.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn cube_root(number: f64) -> f64 {
+    #[expect(unsafe_code, reason = "declares a C function that is defined for every number")]
+    unsafe extern "C" {
+        safe fn cbrtf64(number: f64) -> f64;
+    }
+    cbrtf64(number)
+}
+
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+fn cube_root(number: f64) -> f64 {
+    number.cbrt()
 }
 
 fn logarithm(base: f64, number: f64) -> DoubleResult {
@@ -229,7 +246,8 @@ fn width_bucket(arguments: &[Datum]) -> CallResult {
     if count <= 0 {
         return Err("The number of buckets must be greater than zero".to_owned());
     }
-    if x.is_nan() || !((end - start) * buckets).is_finite() || first == last {
+    let is_floating = value.is_floating();
+    if is_floating && (x.is_nan() || !start.is_finite() || !end.is_finite()) || first == last {
         return Err("The bounds must be finite and different, and the value a number".to_owned());
     }
     let direction = first.cmp(&last);
@@ -237,14 +255,22 @@ fn width_bucket(arguments: &[Datum]) -> CallResult {
         0
     } else if value.cmp(&last) != direction {
         count + 1
-    } else if matches!(value, Datum::Double(_)) {
-        #[expect(clippy::cast_possible_truncation, reason = "it is at most the count")]
-        let preceding = (buckets * (x - start) / (end - start)) as i64;
-        (preceding + 1).min(count)
+    } else if is_floating {
+        let preceding = buckets * (x - start) / (end - start);
+        // PostgreSQL 15 converts such a result to an integer, which C does not define.
+        if !preceding.is_finite() {
+            return Err("This bucket is not supported, because the bounds are too far apart for \
+                        DOUBLE PRECISION. Cast the arguments to NUMERIC"
+                .to_owned());
+        }
+        #[expect(clippy::cast_possible_truncation, reason = "it is at most one above the count")]
+        let bucket = (preceding + 1.0) as i64;
+        bucket
     } else {
         let [x, start, end, buckets] = [0, 1, 2, 3].map(|index| decimal_arg(arguments, index));
-        let preceding = truncated_quotient(&x.minus(&start).times(&buckets), &end.minus(&start));
-        preceding.ok_or(DIVISION_BY_ZERO)?.to_bigint() + 1
+        // As in PostgreSQL 15, the quotient is rounded, which can reach the next bucket.
+        let preceding = numeric::divide(&x.minus(&start).times(&buckets), &end.minus(&start))?;
+        preceding.to_bigint() + 1
     };
     Datum::from_integer(bucket.into(), &SqlType::Integer)
 }

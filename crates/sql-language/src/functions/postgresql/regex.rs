@@ -15,12 +15,14 @@ use crate::functions::growth::SMALL_BYTES;
 use crate::functions::pattern_cache::translated_regex;
 use crate::functions::strings::{count, length, slice};
 use crate::functions::{CallResult, FunctionRegistry, string_arg};
+use crate::parser::syntax::ALL_MATCHES;
 use crate::types::SqlType;
 use translate::{Options, translate};
 
 /// The functions whose second argument is a pattern if it is a string. Their flags are the first
 /// string after the required arguments.
-pub(super) const FUNCTIONS: [&str; 8] = [
+pub(super) const FUNCTIONS: [&str; 9] = [
+    ALL_MATCHES,
     "REGEXP_COUNT",
     "REGEXP_LIKE",
     "REGEXP_MATCH",
@@ -36,7 +38,8 @@ type Body = fn(&Regex, &[Datum]) -> CallResult;
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
     // Each function has a name, optional parameters, a return type and a body.
-    let all: [(&str, &[&str], &str, Body); 7] = [
+    let all: [(&str, &[&str], &str, Body); 8] = [
+        (ALL_MATCHES, &["STRING"], "ARRAY<ARRAY<STRING>>", all_groups),
         ("REGEXP_COUNT", &["INTEGER", "STRING"], "INTEGER", count_matches),
         ("REGEXP_LIKE", &["STRING"], "BOOLEAN", is_match),
         ("REGEXP_MATCH", &["STRING"], "ARRAY<STRING>", first_groups),
@@ -88,6 +91,12 @@ pub(super) fn split_growth(arguments: &[Datum]) -> usize {
     growth("REGEXP_SPLIT_TO_ARRAY", arguments, ELEMENT_BYTES)
 }
 
+pub(super) fn matches_growth(arguments: &[Datum]) -> usize {
+    let groups = string_arg(arguments, 1).matches('(').count() + 1;
+    let copies = string_arg(arguments, 0).len().saturating_mul(groups);
+    copies.saturating_add(growth(ALL_MATCHES, arguments, (groups + 1) * ELEMENT_BYTES))
+}
+
 fn growth(function: &str, arguments: &[Datum], bytes_per_match: usize) -> usize {
     let text = string_arg(arguments, 0);
     if text.len().saturating_mul(bytes_per_match) <= SMALL_BYTES {
@@ -107,7 +116,10 @@ fn flags<'a>(function: &str, arguments: &'a [Datum]) -> &'a str {
 
 fn options(function: &str, flags: &str) -> Result<Options, String> {
     let mut options = Options::default();
-    for flag in flags.chars().filter(|flag| *flag != 'g' || function != "REGEXP_REPLACE") {
+    for flag in flags
+        .chars()
+        .filter(|flag| *flag != 'g' || !matches!(function, "REGEXP_REPLACE" | ALL_MATCHES))
+    {
         options.set(flag)?;
     }
     Ok(options)
@@ -182,10 +194,19 @@ fn first_group(regex: &Regex, arguments: &[Datum]) -> CallResult {
 /// Returns all groups of the first match, or the match if the pattern has no groups.
 fn first_groups(regex: &Regex, arguments: &[Datum]) -> CallResult {
     let found = matches(regex, string_arg(arguments, 0), 1).next().transpose()?;
-    Ok(found.map_or(Datum::Null, |groups| {
-        let indexes = usize::from(groups.len() > 1)..groups.len();
-        Datum::array(indexes.map(|index| group(&groups, index)))
-    }))
+    Ok(found.as_ref().map_or(Datum::Null, group_array))
+}
+
+/// Returns the rows of `REGEXP_MATCHES`. Without the flag `g`, only the first match has one.
+fn all_groups(regex: &Regex, arguments: &[Datum]) -> CallResult {
+    let limit = if flags(ALL_MATCHES, arguments).contains('g') { usize::MAX } else { 1 };
+    let found = matches(regex, string_arg(arguments, 0), 1).take(limit);
+    found.map(|groups| Ok(group_array(&groups?))).collect::<Result<_, _>>().map(Datum::Array)
+}
+
+fn group_array(groups: &Groups<'_>) -> Datum {
+    let indexes = usize::from(groups.len() > 1)..groups.len();
+    Datum::array(indexes.map(|index| group(groups, index)))
 }
 
 fn nth_match(regex: &Regex, arguments: &[Datum]) -> CallResult {

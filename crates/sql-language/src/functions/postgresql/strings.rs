@@ -8,7 +8,7 @@ use crate::functions::text::replace;
 use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
 use crate::text_form;
 
-const NEGATIVE_LENGTH: &str = "The length of a substring must not be negative";
+pub(super) const NEGATIVE_LENGTH: &str = "The length of a substring must not be negative";
 /// PostgreSQL rejects a longer padded string.
 const PADDED_LENGTH_MAX: i64 = 1 << 28;
 
@@ -31,6 +31,7 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     functions.add_strict("CHR", "INTEGER", "STRING", |a| {
         let code = integer_arg(a, 0);
         match u32::try_from(code).ok().and_then(char::from_u32) {
+            None if code < 0 => Err("A character number must be positive".to_owned()),
             None | Some('\0') => Err(format!("{code} is not a valid character number")),
             Some(character) => Ok(Datum::string(character.to_string())),
         }

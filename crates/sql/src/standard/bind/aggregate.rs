@@ -73,6 +73,7 @@ impl Binder<'_> {
                                     .arguments
                                     .iter()
                                     .all(|value| self.graph.columns[*value].is_record_time);
+                        self.graph.inherit_details(column, part);
                         table_error = table_error.take().or(bound.table_error);
                         calls.push(bound.call);
                         results.push(column);

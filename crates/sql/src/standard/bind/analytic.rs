@@ -49,6 +49,7 @@ impl Binder<'_> {
                 let text = self.graph.text(&Expr::Aggregate(Box::new(over.call.clone())));
                 let (function, kind) = self.analytic_function(&over.call, &text, &mut computed)?;
                 let column = self.graph.add_column(self.label(expression), kind, Role::Plain);
+                self.graph.inherit_details(column, expression);
                 analytic.calls.push(AnalyticCall { function, frame, text });
                 results.push(column);
                 known.push((expression.clone(), column));

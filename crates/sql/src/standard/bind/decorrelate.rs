@@ -271,7 +271,9 @@ impl Binder<'_> {
     /// Adds a column with the name and the type of another.
     fn plain_copy(&mut self, column: ColumnId) -> ColumnId {
         let kind = self.graph.columns[column].kind.clone();
-        self.graph.add_column(self.graph.name(column), kind, Role::Plain)
+        let copy = self.graph.add_column(self.graph.name(column), kind, Role::Plain);
+        self.graph.inherit_details(copy, &Expr::Resolved(column));
+        copy
     }
 
     /// Returns a new reader of the domain.

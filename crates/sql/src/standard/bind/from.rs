@@ -8,6 +8,7 @@ use super::scope::Field;
 use super::{Binder, Level, Selection, one_time_only};
 use crate::catalog::{ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::Result;
+use crate::expression::TypeDetails;
 use crate::parser::syntax::{FromBody, FromSource, Location, SetOperator, SourceKind};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::{unsupported, with_location};
@@ -104,6 +105,12 @@ impl Binder<'_> {
             };
             let column = self.graph.add_column(&shown, kind, role);
             self.graph.columns[column].is_record_time = is_record_time;
+            if let Some(rule) = source.rules.as_ref().and_then(|rules| rules.get(fields.len())) {
+                let column = &mut self.graph.columns[column];
+                let details =
+                    TypeDetails { is_varchar: rule.limit.is_some(), is_multidimensional: true };
+                column.details = details.for_type(&column.kind);
+            }
             let synonym = Some(name).filter(|name| *name != shown);
             fields.push(Field { name: shown, synonym, column, is_hidden, ..Field::default() });
         }

@@ -182,6 +182,7 @@ impl Binder<'_> {
             for result in results {
                 let column = self.graph.columns[*result].clone();
                 let own = self.graph.add_column(column.label, column.kind, Role::Plain);
+                self.graph.columns[own].details = column.details;
                 values.push((std::mem::replace(result, own), Expr::Resolved(own)));
             }
             for (result, arguments) in indicators {

@@ -149,6 +149,7 @@ impl Binder<'_> {
         let Some(kind) = kinds.and_then(|(left, right)| comparison_type(&left, &right)) else {
             return Ok(None);
         };
+        let kind = if self.compares_padded(left, right) { SqlType::Char(0) } else { kind };
         Ok(Some(Equality {
             left: self.operand(left, &kind, &mut computed[0])?,
             right: self.operand(right, &kind, &mut computed[1])?,

@@ -5,7 +5,7 @@ use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::functions::set_columns;
-use crate::parser::syntax::{Expr, FromSource, Location};
+use crate::parser::syntax::{Expr, FromSource, LIST, Location};
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
 use crate::standard::{error_at, with_location};
 use crate::types::SqlType;
@@ -88,7 +88,7 @@ impl Binder<'_> {
                 values[0] = Expr::Cast(Box::new(Expr::Literal(Datum::Null)), SqlType::String);
             }
             let name = self.graph.folded(&format!("COLUMN{}", index + 1));
-            let call = self.explode(&name, Expr::Array(values), location)?;
+            let call = self.explode(&name, Expr::call(LIST, values), location)?;
             if is_untyped {
                 self.graph.columns[call.result].role = Role::UntypedNull;
             }
@@ -109,6 +109,7 @@ impl Binder<'_> {
             ));
         };
         let result = self.graph.add_column(name, SqlType::clone(element), Role::Plain);
+        self.graph.inherit_details(result, &array);
         let planner = self.graph.planner;
         let function =
             planner.functions.resolve_table_function("EXPLODE", &[kind], planner.rules)?;

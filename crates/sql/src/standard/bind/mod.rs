@@ -3,6 +3,7 @@
 mod aggregate;
 mod analytic;
 mod decorrelate;
+mod details;
 mod from;
 mod grouping;
 mod guards;
@@ -182,6 +183,7 @@ impl Binder<'_> {
             return Ok(*column);
         }
         let column = self.graph.add_column(label, kind, role);
+        self.graph.inherit_details(column, &expression);
         computed.insert(column, expression);
         Ok(column)
     }

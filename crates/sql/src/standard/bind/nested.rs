@@ -40,16 +40,19 @@ pub(super) struct BoundSubquery {
 impl Binder<'_> {
     /// Binds a subquery that can read the fields of `scope`.
     pub(super) fn bind_subquery(&mut self, subquery: &Subquery, scope: Scope<'_>) -> Result<Expr> {
-        let value = subquery.value.as_ref().map(|value| self.resolve(value, scope)).transpose()?;
+        let mut value =
+            subquery.value.as_ref().map(|value| self.resolve(value, scope)).transpose()?;
         self.outer_fields.push(scope.fields.to_vec());
         let selection = self.query(&subquery.query, Level::Subquery);
         self.outer_fields.pop();
-        let selection = selection?;
-        let columns: Vec<_> = selection.visible().map(|field| field.column).collect();
+        let mut selection = selection?;
+        let mut columns: Vec<_> = selection.visible().map(|field| field.column).collect();
         if columns.len() != 1 && subquery.kind != SubqueryKind::Exists {
             let construct = format!("{} of {} columns", subquery.name(), columns.len());
             return unsupported(subquery.location, &construct, "Select one column, or use EXISTS.");
         }
+        columns[0] =
+            self.align_strings(&mut value, &mut selection, columns[0], subquery.location)?;
         let mut outer = self.graph.outer_columns(selection.relation);
         outer.retain(|column| scope.fields.iter().any(|field| field.column == *column));
         let kind = match subquery.kind {
@@ -64,12 +67,14 @@ impl Binder<'_> {
             value: None,
             guard: None,
         });
-        Ok(Expr::Subquery(Box::new(Subquery {
+        let result = Expr::Subquery(Box::new(Subquery {
             value,
             bound,
             query: subquery.query.clone(),
             ..*subquery
-        })))
+        }));
+        let is_scalar = subquery.kind == SubqueryKind::Scalar;
+        Ok(if is_scalar { self.with_details_of(columns[0], result) } else { result })
     }
 
     /// Returns true if a relation has all columns that an expression and its subqueries read.

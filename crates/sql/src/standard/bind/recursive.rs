@@ -7,7 +7,7 @@ use super::scope::Field;
 use super::{Binder, Computed, Level, Selection};
 use crate::error::{Error, Result, SqlState};
 use crate::parser::syntax::{
-    FromBody, FromSource, Location, NamedQuery, Query, SetKind, SetOperator,
+    Expr, FromBody, FromSource, Location, NamedQuery, Query, SetKind, SetOperator,
 };
 use crate::stack::ensure_stack;
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
@@ -74,7 +74,7 @@ impl Binder<'_> {
             .map(|field| (field.name.clone(), self.graph.columns[field.column].kind.clone()))
             .collect();
         for _ in 0..=WIDENINGS_MAX {
-            let fields = self.add_fields(&columns);
+            let fields = self.add_fields(&columns, &initial);
             let step = Step::WorkingTable(fields.iter().map(|field| field.column).collect());
             let working = Selection::new(self.graph.add(step, Vec::new(), location)?, fields);
             self.named.push((named.name.clone(), working.clone()));
@@ -130,13 +130,13 @@ impl Binder<'_> {
         inputs: &[Selection; 3],
         location: Location,
     ) -> Result<Selection> {
-        let fields = self.add_fields(columns);
+        let fields = self.add_fields(columns, &inputs[0]);
         let mut sources: Vec<Vec<ColumnId>> = vec![Vec::new(); columns.len()];
         let mut relations = Vec::new();
         for input in inputs {
             let mut computed = Computed::new();
-            for ((field, (_, kind)), sources) in input.visible().zip(columns).zip(&mut sources) {
-                sources.push(self.converted_column(field.column, kind, &mut computed)?);
+            for ((field, result), sources) in input.visible().zip(&fields).zip(&mut sources) {
+                sources.push(self.converted_column(field.column, result.column, &mut computed)?);
             }
             relations.push(self.compute(input.relation, computed, location)?);
         }
@@ -145,12 +145,13 @@ impl Binder<'_> {
         Ok(Selection::new(self.graph.add(step, relations, location)?, fields))
     }
 
-    fn add_fields(&mut self, columns: &[(String, SqlType)]) -> Vec<Field> {
-        let add = |(name, kind): &(String, SqlType)| {
+    fn add_fields(&mut self, columns: &[(String, SqlType)], initial: &Selection) -> Vec<Field> {
+        let add = |((name, kind), first): (&(String, SqlType), &Field)| {
             let column = self.graph.add_column(name, kind.clone(), Role::Plain);
+            self.graph.inherit_details(column, &Expr::Resolved(first.column));
             Field { name: name.clone(), column, ..Field::default() }
         };
-        columns.iter().map(add).collect()
+        columns.iter().zip(initial.visible()).map(add).collect()
     }
 
     /// Rejects a recursion that would have to start again for each row or iteration of another query.

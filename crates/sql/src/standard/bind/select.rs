@@ -249,6 +249,7 @@ impl Binder<'_> {
                     .collect::<Result<_>>()?;
                 let kind = function.result.unwrap_or(SqlType::String);
                 let result = self.graph.add_column(self.label(part), kind, Role::Plain);
+                self.graph.inherit_details(result, part);
                 calls.push(TableFunction { arguments, body: function.body, result });
                 Ok(Some(Expr::Resolved(result)))
             })?;

@@ -101,9 +101,8 @@ impl Binder<'_> {
             let mut columns: Vec<_> =
                 branches.iter().map(|branch| branch.fields[index].column).collect();
             field.column = self.common_column(operator, &field.name, &columns, location)?;
-            let kind = self.graph.columns[field.column].kind.clone();
             for (column, computed) in columns.iter_mut().zip(&mut conversions) {
-                *column = self.converted_column(*column, &kind, computed)?;
+                *column = self.converted_column(*column, field.column, computed)?;
             }
             outputs.insert(field.column, columns);
         }
@@ -119,14 +118,15 @@ impl Binder<'_> {
     pub(super) fn converted_column(
         &mut self,
         column: ColumnId,
-        kind: &SqlType,
+        result: ColumnId,
         computed: &mut Computed,
     ) -> Result<ColumnId> {
         let value = match self.graph.columns[column].role {
             Role::UntypedNull => Expr::Literal(Datum::Null),
             _ => Expr::Resolved(column),
         };
-        self.column_for(self.convert(value, Some(kind))?, computed)
+        let value = self.convert(value, Some(&self.graph.columns[result].kind))?;
+        self.column_for(self.with_details_of(result, value), computed)
     }
 
     /// Adds a column that can hold the values of a column of each branch.
@@ -162,8 +162,10 @@ impl Binder<'_> {
             .into_iter()
             .find(|role| columns().all(|column| column.role == *role));
         let is_record_time = columns().all(|column| column.is_record_time);
+        let first = inputs.iter().find(|id| self.graph.columns[**id].role != Role::UntypedNull);
         let column = self.graph.add_column(name, common, role.unwrap_or(Role::Plain));
         self.graph.columns[column].is_record_time = is_record_time;
+        self.graph.inherit_details(column, &Expr::Resolved(*first.unwrap_or(&inputs[0])));
         Ok(column)
     }
 }

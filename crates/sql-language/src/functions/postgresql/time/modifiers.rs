@@ -3,17 +3,22 @@
 
 use crate::datetime;
 use crate::datum::Datum;
-use crate::functions::{FunctionRegistry, integer_arg, string_arg};
+use crate::functions::{FunctionRegistry, integer_arg};
 use crate::parser::syntax::TYPE_LIMIT;
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
-    functions.add_strict(TYPE_LIMIT, "STRING, INTEGER", "STRING", |a| {
-        let length = integer_arg(a, 1) as usize;
-        Ok(Datum::string(string_arg(a, 0).chars().take(length).collect::<String>()))
+    functions.add_strict(TYPE_LIMIT, "T, INTEGER", "T", |a| {
+        Ok(limited(&a[0], integer_arg(a, 1) as u32))
     });
-    for kind in ["TIMESTAMPTZ", "LOCAL_TIMESTAMP", "LOCAL_TIME", "INTERVAL"] {
-        functions.add_strict(TYPE_LIMIT, &format!("{kind}, INTEGER"), kind, |a| {
-            Ok(datetime::round(&a[0], integer_arg(a, 1) as u32))
-        });
+}
+
+fn limited(value: &Datum, limit: u32) -> Datum {
+    match value {
+        Datum::Null => Datum::Null,
+        Datum::String(text) => Datum::string(text.chars().take(limit as usize).collect::<String>()),
+        Datum::Array(elements) => {
+            Datum::array(elements.iter().map(|element| limited(element, limit)))
+        }
+        time => datetime::round(time, limit),
     }
 }

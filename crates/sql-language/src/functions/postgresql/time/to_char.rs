@@ -4,7 +4,7 @@ use super::template::{Subject, Template};
 use super::{TIMESTAMPS, interval_arg, is_finite};
 use crate::datum::Datum;
 use crate::functions::postgresql::number_template::NumberTemplate;
-use crate::functions::{CallResult, FunctionRegistry, integer_arg, string_arg};
+use crate::functions::{CallResult, FunctionRegistry, double_arg, integer_arg, string_arg};
 use crate::types::SqlType;
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
@@ -23,14 +23,15 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
             format(&Subject::from_interval(interval_arg(a, 0)), string_arg(a, 1))
         });
     }
-    for kind in ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"] {
+    for kind in ["INTEGER", "BIGINT", "REAL", "DOUBLE", "DECIMAL"] {
         functions.add_strict("TO_CHAR", &format!("{kind}, STRING"), "STRING", |a| {
             Ok(Datum::string(NumberTemplate::new(string_arg(a, 1))?.format(&a[0])?))
         });
     }
-    // PostgreSQL keeps only six digits of a `real`, so it must not be converted to a double.
-    functions.add_strict("TO_CHAR", "REAL, STRING", "STRING", |_| {
-        Err("TO_CHAR is not supported for type real. Cast the value to NUMERIC.".to_owned())
+    functions.add_strict("TO_CHAR", "SMALLINT, STRING", "STRING", |a| {
+        // PostgreSQL has no overload for this type, and converts it to a double.
+        let number = Datum::Double(double_arg(a, 0));
+        Ok(Datum::string(NumberTemplate::new(string_arg(a, 1))?.format(&number)?))
     });
 }
 
