@@ -116,7 +116,7 @@ OPERATIONS = {
     "real": "$real $arithmetic $real; - $real; ABS($real); $number::REAL; $string::REAL; COALESCE($real, $exact)",
     "float": """$float $arithmetic $number; $number $arithmetic $float; $real $arithmetic $exact; - $float; $number::FLOAT8; $string::FLOAT8;
         ABS($float); ROUND($float); ROUND($whole); ROUND($real); TRUNC($float); CEIL($float); CEILING($whole); FLOOR($float); SIGN($float);
-        SIGN($whole); SQRT($float); SQRT($whole); CBRT($number); EXP($float); LN($float); LOG($float); LOG($big); LOG10($float);
+        SIGN($whole); SQRT($float); SQRT($whole); CBRT($number)::REAL::FLOAT8; EXP($float); LN($float); LOG($float); LOG($big); LOG10($float);
         POWER($int, $small); POW($float, $float); $float ^ $small; SIN($number); COS($float); TAN($float); COT($float); ASIN($float);
         ACOS($float); ATAN($float); ATAN2($float, $float); SINH($float); COSH($float); TANH($float); DEGREES($float); RADIANS($float); PI();
         DATE_PART('$field', $moment); DATE_PART('$field', $span); DATE_PART('$field', $time)""",

@@ -80,7 +80,7 @@ fn register_floating_point(functions: &mut FunctionRegistry) {
     let unary: [(&str, fn(f64) -> DoubleResult); 14] = [
         ("ACOS", |x| in_domain(x, x.acos())),
         ("ASIN", |x| in_domain(x, x.asin())),
-        ("CBRT", |x| Ok(cube_root(x))),
+        ("CBRT", |x| Ok(x.cbrt())),
         ("COS", |x| in_domain(x, x.cos())),
         ("COT", |x| in_domain(x, 1.0 / x.tan())),
         ("DEGREES", |x| in_range(x / RADIANS_PER_DEGREE, x.is_finite() && x != 0.0)),
@@ -145,22 +145,6 @@ fn square_root(number: f64) -> DoubleResult {
     } else {
         Ok(number.sqrt())
     }
-}
-
-/// Calls the C library, as PostgreSQL does and as Rust does for the other functions here. Rust links
-/// its own `cbrt`, whose last digit often differs, so this uses glibc's second name for the function.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn cube_root(number: f64) -> f64 {
-    #[expect(unsafe_code, reason = "declares a C function that is defined for every number")]
-    unsafe extern "C" {
-        safe fn cbrtf64(number: f64) -> f64;
-    }
-    cbrtf64(number)
-}
-
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-fn cube_root(number: f64) -> f64 {
-    number.cbrt()
 }
 
 fn logarithm(base: f64, number: f64) -> DoubleResult {
