@@ -22,7 +22,6 @@ CATCH_UP_SECONDS = 600
 POLL_SECONDS = 0.2
 UNSUPPORTED = "0A000"
 COLUMNS = {f"{kind}_{number}": kind for kind in TYPES for number in range(COLUMNS_PER_KIND)}
-ARRAY_KINDS = [kind for kind, name in TYPES.items() if name.endswith("[]")]
 # The keys are kinds, as in `AGGREGATES`.
 MORE_AGGREGATES = {
     "float": """COUNT(*); SUM(x); AVG(x); VARIANCE(x); STDDEV_POP(x); CORR(x, id); COVAR_POP(x, id); REGR_SLOPE(x, id);
@@ -174,16 +173,11 @@ class Round:
         self.generator.uses_columns = True
         expression = self.generator.operation(self.rng.choice(list(OPERATIONS)), self.rng.randrange(2))
         self.generator.uses_columns = False
-        # `VARCHAR` is documented to be `TEXT` where it meets a `CHAR`.
-        is_mixed = "varchar" in expression.lower() and re.search(r"\bchar_\d|::CHAR\b", expression)
-        return self.expression() if is_mixed else expression
+        return expression
 
     def aggregate(self) -> str:
         kind, templates = self.rng.choice([*AGGREGATES.items(), *MORE_AGGREGATES.items()])
         template, column = self.generator.pick(templates), self.column(kind)
-        # Unlike PostgreSQL, a topic allows inner arrays of different lengths.
-        if template.startswith("ARRAY_AGG(x") and COLUMNS[column] in ARRAY_KINDS:
-            return self.aggregate()
         return re.sub(r"\bx\b", column, template)
 
     def projection(self) -> View:
