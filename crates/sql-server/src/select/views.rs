@@ -13,9 +13,9 @@ use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::rights::{Rights, Scope};
 use crate::server::Server;
 use crate::statements::Session;
-use crate::views::offsets::Offsets;
 use crate::views::{
-    self, CatchUp, FlushError, RunningView, describe_failures, obstacle, skip_hint, with_inputs,
+    self, CatchUp, FlushError, LastWrites, RunningView, describe_failures, obstacle, skip_hint,
+    with_inputs,
 };
 
 /// How often a waiting query checks whether a view has been paused or has failed.
@@ -30,7 +30,7 @@ pub(super) struct AwaitedViews {
     /// The session's choice for the views that have failed rows.
     on_error: OnError,
     /// The session's writes when the query began.
-    writes: Offsets,
+    writes: LastWrites,
 }
 
 /// Executes `FLUSH`, for the running views that the caller may see.
@@ -57,7 +57,7 @@ impl AwaitedViews {
         let names = with_inputs(server, names);
         let shows_causes = names.is_empty() || may_see_causes(server, session, &names);
         let on_error = session.on_error(&server.metastore().engine);
-        Self { names, shows_causes, on_error, writes: session.writes.offsets() }
+        Self { names, shows_causes, on_error, writes: session.writes.last() }
     }
 
     /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
@@ -108,7 +108,7 @@ impl AwaitedViews {
         if self.writes.is_empty() {
             return Ok(false);
         }
-        let waiting = views::wait_for_writes(server, &self.names, topics, self.writes.clone());
+        let waiting = views::wait_for_writes(server, &self.names, topics, &self.writes);
         let summary = "The query would miss rows that this session has written.";
         Box::pin(waiting).await.map_err(|error| self.flush_error(summary, error))
     }

@@ -227,7 +227,7 @@ async fn produce(server: &Server, writes: &Writes, records: Vec<InsertedRecord>)
         }
         match in_flight.next().await {
             Some(Ok(record)) => {
-                writes.add(record.partition, record.offset);
+                writes.add(record.partition, record.offset, server.admin.cluster().now_ms());
                 match written.last_mut() {
                     Some(last) if last.end == finished => last.end += 1,
                     _ => written.push(finished..finished + 1),

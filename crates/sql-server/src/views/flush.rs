@@ -4,20 +4,35 @@
 //! are in its sources, and then the output that the views before it have written for them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use ottla_client::Error;
+use ottla_client::{Error, TopicPartition};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::catch_up::{POLL_INTERVAL_MAX, wait_for_results, wait_for_sources, wait_until_stable};
 use super::offsets::{self, Offsets};
-use super::{RunningView, obstacle};
+use super::{CatchUp, RunningView, obstacle};
 use crate::server::Server;
 
 /// How long a wait lasts without progress.
 const STALL_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The number of sessions whose later reads of a view need no request.
+const FINGERPRINTS_MAX: usize = 1024;
+
+/// A session's last record in a partition.
+#[derive(Clone, Copy, Hash)]
+pub(crate) struct LastWrite {
+    /// The offset after the record.
+    pub end: i64,
+    /// Distinguishes the record from the one that had its offset in a deleted topic.
+    pub time_ms: i64,
+}
+
+pub(crate) type LastWrites = BTreeMap<TopicPartition, LastWrite>;
 
 /// Why records have not become visible.
 pub(crate) enum FlushError {
@@ -39,7 +54,7 @@ pub(crate) async fn flush(server: &Server, names: &[String]) -> Result<(), Flush
     let topics = Vec::from_iter(source_topics(&views));
     let sources = offsets::partitions(&server.admin, &topics).await?;
     let ends = offsets::high_watermarks(&server.admin, &sources).await?;
-    wait_for_views(server, affected_views(&views, &ends)).await
+    wait_for_views(server, affected_views(&views, &topics).iter().collect(), &ends).await.map(drop)
 }
 
 /// Waits until a query that reads these views and topics sees `writes`. Each of the `names` follows
@@ -48,27 +63,30 @@ pub(crate) async fn wait_for_writes(
     server: &Server,
     names: &[String],
     topics: &[&str],
-    mut writes: Offsets,
+    writes: &LastWrites,
 ) -> Result<bool, FlushError> {
     let views = running(server, names);
     let mut read = source_topics(&views);
     read.extend(topics);
-    writes.retain(|partition, _| read.contains(&*partition.topic));
-    let is_read_directly = writes.keys().any(|partition| topics.contains(&&*partition.topic));
-    if !is_read_directly && affected_views(&views, &writes).is_empty() {
+    let written = BTreeSet::from_iter(writes.keys().map(|partition| &*partition.topic));
+    let written = Vec::from_iter(written.intersection(&read).copied());
+    let mut affected = affected_views(&views, &written);
+    affected.retain(|one| !one.view.query.view.shown.lock().contains(&one.fingerprint(writes)));
+    if affected.is_empty() && !written.iter().any(|topic| topics.contains(topic)) {
         return Ok(false);
     }
-    let written = BTreeSet::from_iter(writes.keys().map(|partition| partition.topic.clone()));
-    let existing = offsets::partitions(&server.admin, &Vec::from_iter(written)).await?;
-    let existing = BTreeSet::from_iter(existing);
-    writes.retain(|partition, _| existing.contains(partition));
-    let mut writes = offsets::reachable(&server.admin, &writes).await?;
-    wait_for_views(server, affected_views(&views, &writes)).await?;
-    writes.retain(|partition, _| topics.contains(&&*partition.topic));
+    let existing = offsets::partitions(&server.admin, &written).await?.into_iter();
+    let ends =
+        existing.filter_map(|partition| Some((partition.clone(), writes.get(&partition)?.end)));
+    let mut ends = offsets::reachable(&server.admin, &ends.collect()).await?;
+    if wait_for_views(server, affected.iter().collect(), &ends).await? {
+        affected.iter().for_each(|one| one.remember(writes));
+    }
+    ends.retain(|partition, _| topics.contains(&&*partition.topic));
     let progress = Progress::default();
     let report = |remaining| progress.report(remaining);
     tokio::select! {
-        outcome = wait_until_stable(server, &writes, &report) => outcome?,
+        outcome = wait_until_stable(server, &ends, &report) => outcome?,
         reason = progress.wait_until_blocked("Reading the session's rows", || None) => {
             return Err(FlushError::Blocked(reason));
         }
@@ -84,66 +102,80 @@ fn source_topics(views: &[RunningView]) -> BTreeSet<&str> {
     views.iter().flat_map(|view| &view.query.query.source_topics).map(|topic| &topic[..]).collect()
 }
 
-/// A view, and the writes that reach it directly or through other views.
+/// A view that some written topics reach, directly or through other views.
 struct Affected<'v> {
     view: &'v RunningView,
-    writes: Offsets,
+    written: BTreeSet<&'v str>,
     /// The topics of those other views.
     inputs: Vec<&'v str>,
 }
 
-/// Returns the views that are not known to show the writes that reach them.
-fn affected_views<'v>(views: &'v [RunningView], writes: &Offsets) -> Vec<Affected<'v>> {
+impl Affected<'_> {
+    /// Identifies the writes that reach the view.
+    fn fingerprint(&self, writes: &LastWrites) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        let reaching =
+            writes.iter().filter(|(partition, _)| self.written.contains(&*partition.topic));
+        reaching.for_each(|write| write.hash(&mut hasher));
+        hasher.finish()
+    }
+
+    fn remember(&self, writes: &LastWrites) {
+        let mut shown = self.view.query.view.shown.lock();
+        if shown.len() == FINGERPRINTS_MAX {
+            shown.pop_front();
+        }
+        shown.push_back(self.fingerprint(writes));
+    }
+}
+
+fn affected_views<'v>(views: &'v [RunningView], written: &[&'v str]) -> Vec<Affected<'v>> {
     let mut by_topic = BTreeMap::<&str, Affected<'v>>::new();
     for view in views {
         let query = &view.query.query;
-        let mut affected = Affected { view, writes: writes.clone(), inputs: Vec::new() };
-        affected.writes.retain(|partition, _| view.reads(&partition.topic));
+        let direct = written.iter().copied().filter(|topic| view.reads(topic));
+        let mut affected = Affected { view, written: direct.collect(), inputs: Vec::new() };
         for topic in &query.source_topics {
             if let Some(input) = by_topic.get(&topic[..]) {
-                affected.writes.extend(input.writes.clone());
+                affected.written.extend(&input.written);
                 affected.inputs.push(topic);
             }
         }
-        if !affected.writes.is_empty() {
+        if !affected.written.is_empty() {
             by_topic.insert(&query.sink_topic, affected);
         }
     }
-    let is_unknown = |Affected { view, writes, .. }: &Affected<'_>| {
-        let shown = view.query.view.shown.lock();
-        writes.iter().any(|(partition, end)| shown.get(partition).unwrap_or(&0) < end)
-    };
-    by_topic.into_values().filter(is_unknown).collect()
+    by_topic.into_values().collect()
 }
 
-async fn wait_for_views(server: &Server, mut pending: Vec<Affected<'_>>) -> Result<(), FlushError> {
+/// Waits until the views show the records before `ends`. Returns false if that is uncertain, because
+/// a view has read them but was then paused, or has been terminated. Its readers get a warning.
+async fn wait_for_views(
+    server: &Server,
+    mut pending: Vec<&Affected<'_>>,
+    ends: &Offsets,
+) -> Result<bool, FlushError> {
     let mut is_certain = true;
     while !pending.is_empty() {
         let unfinished: BTreeSet<_> =
             pending.iter().map(|affected| &affected.view.query.query.sink_topic[..]).collect();
-        let is_ready = |affected: &mut Affected<'_>| {
+        let is_ready = |affected: &mut &Affected<'_>| {
             !affected.inputs.iter().any(|topic| unfinished.contains(topic))
         };
         let ready: Vec<_> = pending.extract_if(.., is_ready).collect();
         assert!(!ready.is_empty(), "a view follows its inputs");
-        let outcomes = try_join_all(ready.iter().map(|affected| wait_for_view(server, affected)));
-        is_certain &= !outcomes.await?.contains(&false);
-        for Affected { view, writes, .. } in ready.into_iter().filter(|_| is_certain) {
-            let mut shown = view.query.view.shown.lock();
-            for (partition, end) in writes {
-                shown.entry(partition).and_modify(|known| *known = end.max(*known)).or_insert(end);
-            }
-        }
+        let waits = ready.iter().map(|affected| wait_for_view(server, affected, ends.clone()));
+        is_certain &= !try_join_all(waits).await?.contains(&false);
     }
-    Ok(())
+    Ok(is_certain)
 }
 
-/// Returns false if the view has read the writes but was then paused, or has been terminated. Its
-/// readers get a warning.
-async fn wait_for_view(server: &Server, affected: &Affected<'_>) -> Result<bool, FlushError> {
+async fn wait_for_view(
+    server: &Server,
+    affected: &Affected<'_>,
+    mut ends: Offsets,
+) -> Result<bool, FlushError> {
     let admin = &server.admin;
-    let mut ends = affected.writes.clone();
-    ends.retain(|partition, _| affected.view.reads(&partition.topic));
     let outputs = offsets::partitions(admin, &affected.inputs).await?;
     ends.extend(offsets::stable_ends(admin, &outputs).await?);
     // The view can be replaced in the meantime.
@@ -155,6 +187,13 @@ async fn wait_for_view(server: &Server, affected: &Affected<'_>) -> Result<bool,
             wait_for_sources(server, &view, ends.clone(), &report).await?;
             if obstacle(&view).is_some() {
                 return Ok(false);
+            }
+            // A view that replaces another one deletes the old rows when it has caught up.
+            if !view.has_caught_up() {
+                wait_for_results(server, &view, &report).await?;
+                let mut states = view.query.view.catch_up.subscribe();
+                let is_done = states.wait_for(|state| *state == CatchUp::Done);
+                is_done.await.map(drop).expect("the view holds the sender");
             }
             wait_for_results(server, &view, &report).await?;
             Ok(true)

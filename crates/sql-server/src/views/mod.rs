@@ -12,7 +12,7 @@ mod progress;
 mod retention;
 mod tombstones;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -28,7 +28,7 @@ use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
 use failures::FailureCounts;
 pub(crate) use failures::{describe_failures, skip_hint};
-pub(crate) use flush::{FlushError, flush, wait_for_writes};
+pub(crate) use flush::{FlushError, LastWrite, LastWrites, flush, wait_for_writes};
 pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
 pub(crate) use retention::lost_records;
@@ -55,8 +55,8 @@ pub(crate) struct ViewState {
     pub resumed_without_progress: Notify,
     pub catch_up: watch::Sender<CatchUp>,
     is_followed: AtomicBool,
-    /// The offsets of direct and indirect sources whose effect the view is known to show.
-    shown: Mutex<offsets::Offsets>,
+    /// The fingerprints of the sessions' writes that the view is known to show, oldest first.
+    shown: Mutex<VecDeque<u64>>,
     /// Why the view may have missed records, apart from the gaps in its input.
     omission: Mutex<Option<String>>,
     /// The loss of the view's topic, if the last check found one.

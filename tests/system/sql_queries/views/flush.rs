@@ -34,7 +34,11 @@ fn a_session_reads_its_own_writes_and_flush_waits_for_those_of_others() {
     session.assert_fails(&format!("{INSERT} SELECT n FROM total;"), "C55000");
     assert_eq!(session.rows("SELECT COUNT(*) FROM orders;"), ["18"]);
     assert_eq!(platform.rows("SELECT n FROM total;"), ["22"]);
-    assert_eq!(session.rows("RESUME totals; SELECT n FROM total;"), ["32"]);
+    assert_eq!(session.rows("RESUME totals; FLUSH; SELECT n FROM total;"), ["32"]);
+
+    let replace = "CREATE OR REPLACE MATERIALIZED VIEW totals AS
+                   SELECT item, SUM(n) AS n FROM orders WHERE item = 'c' GROUP BY item;";
+    assert_eq!(session.rows(&format!("{replace} FLUSH; SELECT n FROM total;")), ["16"]);
 }
 
 #[test]
@@ -62,4 +66,9 @@ fn a_session_reads_its_writes_to_a_table_that_was_created_again() {
         .rows(&format!("{create} INSERT INTO t VALUES (1), (2), (3); DROP VIEW v; DROP TABLE t;"));
     assert_eq!(session.rows(&format!("{create} SELECT COUNT(*) FROM v WHERE count > 0;")), ["0"]);
     assert_eq!(session.rows("INSERT INTO t VALUES (1); SELECT * FROM v;"), ["1"]);
+
+    // The view outlives its topic, whose offsets start again.
+    platform.cluster.tool("topics", &["--delete", "--topic", "t"]);
+    platform.cluster.retry_tool(1, "topics", &["--create", "--topic", "t", "--partitions", "1"]);
+    assert_eq!(session.rows("INSERT INTO t VALUES (2); SELECT * FROM v;"), ["2"]);
 }
