@@ -178,7 +178,7 @@ fn view_follows_a_later_schema_or_fails() {
     let first = avro(n, r#",{"name":"y","type":"int","default":0}"#);
     for (y, expected) in [
         (r#",{"name":"z","type":"long","aliases":["y"]}"#, all),
-        (r#",{"name":"y","type":["int","string"]}"#, all),
+        (r#",{"name":"y","type":["int","string"]}"#, without_y),
         (r#",{"name":"z","type":"int"}"#, without_y),
         (r#",{"name":"y","type":{"type":"int","logicalType":"date"}}"#, without_y),
     ] {

@@ -69,7 +69,7 @@ impl<'m> Comparison<'m> {
             return self.branches(old_id, new_id, used, label);
         }
         if !can_follow(old, new) {
-            return Some(format!("The record has another type for the column {label}"));
+            return Some(retyped(label));
         }
         match (&old.kind, &new.kind) {
             _ if class(old) == Class::Any || class(new) == Class::Any => None,
@@ -80,8 +80,8 @@ impl<'m> Comparison<'m> {
         }
     }
 
-    /// Compares the branches that both types have. A value never has a removed branch, and the codec
-    /// checks the values of an added one.
+    /// Compares the branches that both types have. A value never has a removed branch. A type with
+    /// several branches is a struct, which lacks an added branch as it would lack an added field.
     fn branches(
         &mut self,
         old: TypeId,
@@ -95,6 +95,11 @@ impl<'m> Comparison<'m> {
         };
         let (old_model, new_model) = (self.old, self.new);
         let (old_branches, new_branches) = (all(old_model, old), all(new_model, new));
+        if let [only] = old_branches[..]
+            && new_branches.iter().any(|id| !can_follow(old_model.get(only), new_model.get(*id)))
+        {
+            return Some(retyped(label));
+        }
         old_branches.iter().enumerate().find_map(|(index, old_branch)| {
             let declared = old_model.get(*old_branch);
             let only_similar = |model: &Model, branches: &[TypeId]| {
@@ -181,6 +186,10 @@ impl<'m> Comparison<'m> {
             && is_old_list == is_new_list
             && have_same_type
     }
+}
+
+fn retyped(label: &str) -> String {
+    format!("The record has another type for the column {label}")
 }
 
 /// Returns the used parts of a field.
