@@ -59,7 +59,8 @@ class Generator:
                 rows = f"SELECT id, {self.expression(kind, 1)}{source}"
             else:
                 rows = "VALUES " + ", ".join(f"({row}, {self.expression(kind, 1)})" for row in range(rng.randint(1, 4)))
-            return f"SELECT {self.pick(AGGREGATES[group])} FROM ({rows}) v (id, x)", source
+            # Otherwise, PostgreSQL's plan decides whether a row that `FILTER` rejects can fail.
+            return f"WITH v (id, x) AS MATERIALIZED ({rows}) SELECT {self.pick(AGGREGATES[group])} FROM v", source
         if form < 0.13:
             call = self.expand(self.pick(SETS), "", 1)
             return (f"SELECT id, s.* FROM {table}, {call} s WHERE {condition}" if self.uses_columns else f"SELECT * FROM {call}"), source

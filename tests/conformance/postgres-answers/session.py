@@ -9,6 +9,8 @@ from report import Report
 from servers import Answer, Subject, execute
 
 WRONG = {Outcome.DIFFERENT, Outcome.MISSED_ERROR, Outcome.CRASHED}
+OUT_OF_RANGE = "22003"
+AVERAGE = "SELECT AVG(x) FROM v"
 # The regression queries whose answers differ for a reason that no general rule detects.
 ALLOWED = {
     "case:21": "PostgreSQL evaluates a constant in a branch that no row takes",
@@ -64,6 +66,10 @@ class Session:
         outcome, reason = judge(self.reference, sql, expected, actual)
         if must_accept_data and outcome == Outcome.REFUSED and actual.is_data_error():
             outcome, reason = Outcome.DIFFERENT, "a data error instead of a value"
+        if outcome == Outcome.MISSED_ERROR and expected.state == OUT_OF_RANGE and sql.endswith(AVERAGE):
+            quotient = sql.removesuffix(AVERAGE) + "SELECT SUM(x::FLOAT8) / COUNT(x) AS avg FROM v"
+            if judge(self.reference, quotient, execute(self.reference, quotient), actual)[0] not in WRONG:
+                outcome, reason = Outcome.UNDETERMINED, "PostgreSQL's average overflows in a sum of squares that it does not use"
         if unfolded and outcome in (Outcome.DIFFERENT, Outcome.MISSED_ERROR) and (expected.state or actual.state):
             lazy = execute(self.reference, unfolded)
             if (lazy.state, lazy.rows) == (actual.state, actual.rows):
