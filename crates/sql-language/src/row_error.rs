@@ -54,6 +54,7 @@ const PHRASES: &[(&str, SqlState)] = &[
     ("bounds must be finite", SqlState::InvalidArgumentForWidthBucketFunction),
     ("subquery that is used as a value", SqlState::CardinalityViolation),
     ("length of a substring", SqlState::SubstringError),
+    ("its escape character", SqlState::InvalidEscapeSequence),
     ("regular expression", SqlState::InvalidRegularExpression),
     ("is not between 0 and 1", SqlState::NumericValueOutOfRange),
     ("larger than the limit", SqlState::ProgramLimitExceeded),

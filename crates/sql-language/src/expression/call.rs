@@ -153,6 +153,14 @@ impl Compiler<'_> {
         {
             return self.convert(self.finish_call(call, function.result), kind);
         }
+        if is_postgresql
+            && name == "NULLIF"
+            && let [Some(first), Some(second)] = &kinds[..]
+            && first != second
+            && is_compared_unconverted(first, second)
+        {
+            return self.convert(self.finish_call(call, function.result), first.clone());
+        }
         if name == "COALESCE" && self.is_standard() {
             return Ok(coalesce(call, function.result));
         }
@@ -303,6 +311,15 @@ impl Compiler<'_> {
 
 fn types_of(arguments: &[TypedExpr]) -> Vec<Option<SqlType>> {
     arguments.iter().map(|argument| argument.kind.clone()).collect()
+}
+
+/// Returns true if PostgreSQL has an equality for these types that keeps the type of `left`.
+fn is_compared_unconverted(left: &SqlType, right: &SqlType) -> bool {
+    match left {
+        SqlType::Real => right.is_numeric(),
+        SqlType::Date | SqlType::LocalTimestamp => right.has_date(),
+        _ => left.is_integer() && right.is_integer(),
+    }
 }
 
 fn is_string_literal(expression: &Expr) -> bool {

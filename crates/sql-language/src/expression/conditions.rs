@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::like::Pattern;
+use super::like::{Pattern, before_final_escape};
 use super::operators::{evaluate_comparison, is_comparable, type_name};
 use super::temporal::epoch_ms;
 use super::{Compiler, Form, Scope, TypedExpr};
@@ -292,7 +292,11 @@ impl Compiler<'_> {
             Datum::String(text) => Ok(Some(Arc::clone(text))),
             _ => Err(NO_TEXT.to_owned()),
         };
-        if let Some(Datum::String(pattern)) = pattern.as_literal() {
+        // In the other languages, a final escape character stands for itself.
+        let checked_escape = escape.filter(|_| self.rules == Rules::Postgresql);
+        if let Some(Datum::String(pattern)) = pattern.as_literal()
+            && before_final_escape(pattern, checked_escape).is_none()
+        {
             let pattern = Arc::new(Pattern::new(pattern, escape));
             let form = Form::Like(value.clone(), Arc::clone(&pattern));
             return Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
@@ -302,7 +306,15 @@ impl Compiler<'_> {
         Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
             let texts =
                 value.with_value(scope, text_of)??.zip(pattern.with_value(scope, text_of)??);
-            Ok(truth(texts.map(|(text, pattern)| Pattern::new(&pattern, escape).matches(&text))))
+            let Some((text, pattern)) = texts else { return Ok(Datum::Null) };
+            let Some(start) = before_final_escape(&pattern, checked_escape) else {
+                return Ok(Datum::Boolean(Pattern::new(&pattern, escape).matches(&text)));
+            };
+            // PostgreSQL notices the mistake only if some text is left for that character.
+            if Pattern::new(&format!("{start}_%"), escape).matches(&text) {
+                return Err("A LIKE pattern must not end with its escape character".to_owned());
+            }
+            Ok(Datum::Boolean(false))
         }))
     }
 

@@ -94,6 +94,13 @@ impl Pattern {
     }
 }
 
+/// Returns the pattern before its last character, if that is an `escape` with nothing to escape.
+pub(super) fn before_final_escape(pattern: &str, escape: Option<char>) -> Option<&str> {
+    let escape = escape?;
+    let count = pattern.chars().rev().take_while(|character| *character == escape).count();
+    pattern.strip_suffix(escape).filter(|_| count % 2 == 1)
+}
+
 #[cfg(test)]
 mod tests {
     use super::Pattern;

@@ -227,6 +227,7 @@ fn expanded(name: String, mut arguments: Vec<Expr>) -> Expr {
         }
         _ if arguments.len() != 1 => None,
         "UNNEST" => return Expr::call("UNNEST", [Expr::call(ELEMENTS, arguments)]),
+        "ROW_TO_JSON" => return Expr::call("TO_JSON", arguments),
         "AGE" => {
             arguments.insert(0, Expr::call("CURRENT_DATE", []));
             None

@@ -7,6 +7,7 @@ use crate::error::Result;
 
 impl Parser<'_> {
     pub(super) fn predicate(&mut self) -> Result<Expr> {
+        let start = self.expanded_position();
         let mut left = self.value_expression()?;
         loop {
             left = match self.peek().kind {
@@ -41,7 +42,7 @@ impl Parser<'_> {
                     self.increase_height().map(|()| Expr::IsNotNull(Box::new(left)))?
                 }
                 _ if self.is_word_predicate_next() => {
-                    let parsed = self.word_predicate(left)?;
+                    let parsed = self.word_predicate(left, start)?;
                     self.increase_height()?;
                     parsed
                 }
@@ -92,7 +93,8 @@ impl Parser<'_> {
             || self.is_keyword(index, "ILIKE") && (is_negated || self.starts_operand(1))
     }
 
-    fn word_predicate(&mut self, left: Expr) -> Result<Expr> {
+    /// `start` is the [expanded position](Self::expanded_position) of `left`.
+    fn word_predicate(&mut self, left: Expr, start: usize) -> Result<Expr> {
         if self.eat_keyword("IS") {
             return self.is_predicate(left);
         }
@@ -121,11 +123,39 @@ impl Parser<'_> {
         } else {
             let ignores_case = self.is_keyword(0, "ILIKE");
             self.next();
+            if !self.is_ksqldb
+                && ["ANY", "ALL"].iter().any(|word| self.is_next(&[word, "(", "ARRAY", "["]))
+            {
+                return self.quantified_like(left, start, ignores_case, is_negated);
+            }
             let pattern = self.value_expression()?;
             let escape = if self.eat_keyword("ESCAPE") { Some(self.escape()?) } else { None };
             self.like(left, pattern, escape, ignores_case)
         };
         Ok(negated_if(is_negated, parsed))
+    }
+
+    /// Parses `ANY (ARRAY[patterns])` or `ALL (ARRAY[patterns])` into a test for each pattern.
+    fn quantified_like(
+        &mut self,
+        text: Expr,
+        start: usize,
+        ignores_case: bool,
+        is_negated: bool,
+    ) -> Result<Expr> {
+        let length = self.expanded_position() - start;
+        let combine = if self.is_keyword(0, "ALL") { Expr::And } else { Expr::Or };
+        self.position += 4;
+        let tests = self.list(|parser| {
+            let pattern = parser.operand(Self::expression)?;
+            parser.count_copy(length)?;
+            Ok(negated_if(is_negated, parser.like(text.clone(), pattern, None, ignores_case)))
+        })?;
+        self.expect_symbol("]")?;
+        self.expect_symbol(")")?;
+        (0..tests.len() + 2).try_for_each(|_| self.increase_height())?;
+        let all = tests.into_iter().reduce(|left, right| combine(Box::new(left), Box::new(right)));
+        Ok(all.expect("a list has an item"))
     }
 
     /// Parses the words after `IS`.

@@ -88,7 +88,7 @@ impl Parser<'_> {
     }
 
     /// Limits the repeated text, which nested comparisons would double at each level.
-    fn count_copy(&mut self, tokens: usize) -> Result<()> {
+    pub(super) fn count_copy(&mut self, tokens: usize) -> Result<()> {
         self.copied_tokens += tokens;
         if self.copied_tokens > COPIED_TERMS_MAX {
             return Err(Error::new("The query is too large after expanding its row comparisons."));

@@ -170,16 +170,26 @@ pub(super) fn without_duplicates(mut items: Vec<usize>) -> Vec<usize> {
 fn scan_keys(source: &Source, columns: &[ColumnId]) -> Keys {
     let key = source_key(source, columns);
     let mut keys = Keys::default().with_alternatives(key.clone().into_iter().collect());
-    // Queries read a view's selected key columns from its value.
-    for (column, id) in source.key().zip(key.into_iter().flatten()) {
-        if let Some(index) = source.value().position(|other| other.name == column.name) {
-            keys.equate(id, columns[index]);
-        }
+    let named = named_key(source, columns).into_iter().flatten();
+    for (id, named) in key.into_iter().flatten().zip(named).filter(|(id, named)| id != named) {
+        keys.equate(id, named);
     }
     keys
 }
 
-pub(super) fn source_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
+/// Like [`source_key`], with the columns that a query names. It reads a key column from the value if
+/// that has it, as in a view.
+pub(super) fn named_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
+    let mut key = source_key(source, columns)?;
+    for (column, id) in source.key().zip(&mut key) {
+        if let Some(index) = source.value().position(|other| other.name == column.name) {
+            *id = columns[index];
+        }
+    }
+    Some(key)
+}
+
+fn source_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
     let bounds = match (source.kind, source.format.window) {
         (SourceKind::Stream, _) | (_, None) => 0,
         (_, Some(KeyWindow::Session)) => 2,

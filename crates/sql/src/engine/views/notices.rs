@@ -11,11 +11,15 @@ use crate::standard::{Node, Operation, Plan, QueryForm};
 use crate::types::{Column, SqlType};
 
 /// The aggregate functions whose result depends on the order of their input.
-const ORDER_DEPENDENT: [&str; 6] = [
+const ORDER_DEPENDENT: [&str; 10] = [
     "ARRAY_AGG",
     "COLLECT_LIST",
     "COLLECT_SET",
     "EARLIEST_BY_OFFSET",
+    "JSONB_AGG",
+    "JSONB_OBJECT_AGG",
+    "JSON_AGG",
+    "JSON_OBJECT_AGG",
     "LATEST_BY_OFFSET",
     "STRING_AGG",
 ];

@@ -14,7 +14,7 @@ use crate::parser::syntax::{AggregateExpr, Expr, Location, Query, SourceKind};
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{integer, is_same, replace_columns};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
-use crate::standard::keys::source_key;
+use crate::standard::keys::named_key;
 use crate::standard::{error_at, unsupported};
 
 /// The function that tells which of its arguments a row's grouping set lacks.
@@ -139,7 +139,7 @@ impl Binder<'_> {
             match &relation.step {
                 Step::Scan(source, columns)
                     if source.kind == SourceKind::Table
-                        && source_key(source, columns)
+                        && named_key(source, columns)
                             .is_some_and(|key| key.iter().all(is_grouped)) =>
                 {
                     determined.extend(columns);

@@ -12,7 +12,8 @@ use crate::parser::syntax::{
 use crate::rules::Rules;
 use crate::standard::plan::SortKey;
 
-const ORDERED_AGGREGATES: [&str; 2] = ["ARRAY_AGG", "STRING_AGG"];
+const ORDERED_AGGREGATES: [&str; 6] =
+    ["ARRAY_AGG", "JSONB_AGG", "JSONB_OBJECT_AGG", "JSON_AGG", "JSON_OBJECT_AGG", "STRING_AGG"];
 /// The window functions that depend on a row's position, but not on its peers or its frame.
 const POSITIONAL_FUNCTIONS: [&str; 4] = ["LAG", "LEAD", "NTILE", "ROW_NUMBER"];
 /// The window functions that select a row of their frame.

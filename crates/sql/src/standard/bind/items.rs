@@ -46,7 +46,8 @@ impl Binder<'_> {
                 SelectItem::Expression(Expr::Column(source, name, location), None)
                     if let Some(field) = scope.field(source.as_deref(), name, *location)? =>
                 {
-                    let name = if location.is_folded { &field.name } else { name };
+                    let has_own_name = location.is_folded && names::are_similar(&field.name, name);
+                    let name = if has_own_name { &field.name } else { name };
                     let is_shared = !self.graph.is_postgresql()
                         && scope.fields.iter().any(|other| {
                             other.name == *name

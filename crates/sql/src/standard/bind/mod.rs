@@ -22,6 +22,7 @@ mod select;
 mod set;
 mod subquery;
 mod time;
+mod whole_row;
 mod with;
 mod zone;
 

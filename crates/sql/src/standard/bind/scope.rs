@@ -210,6 +210,9 @@ impl Binder<'_> {
             _ if let Some(other) = part.reinterpreted(&self.names(scope)) => {
                 ensure_stack(|| self.resolve(&other, scope)).map(Some)
             }
+            _ if let Some(other) = self.with_whole_rows(part, scope)? => {
+                ensure_stack(|| self.resolve(&other, scope)).map(Some)
+            }
             _ if let Some(other) = without_default_nulls(part, self.graph.planner.rules) => {
                 ensure_stack(|| self.resolve(&other, scope)).map(Some)
             }
