@@ -37,7 +37,7 @@ const SELECTING_FUNCTIONS: [&str; 11] = [
 /// The functions that return one of their arguments, but have no overload for `varchar`.
 const TEXT_FUNCTIONS: [&str; 3] = ["MAX", "MIN", "NULLIF"];
 
-/// What PostgreSQL knows about a type in addition to its [`SqlType`].
+/// The properties that a type has in PostgreSQL in addition to its [`SqlType`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TypeDetails {
     /// Whether a string, or each string in an array, is a `varchar` instead of `text`.

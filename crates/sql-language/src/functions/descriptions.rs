@@ -519,7 +519,10 @@ const DESCRIPTIONS: [(&str, &str); 287] = [
     ),
     ("TO_DATE", "Parses a date with a PostgreSQL template."),
     ("TO_HEX", "An integer in hexadecimal. Not in ksqlDB statements."),
-    ("TO_JSON", "Converts a value to JSON. Not in ksqlDB statements."),
+    (
+        "TO_JSON",
+        "Converts a value or a row to JSON, also as ROW_TO_JSON. Not in ksqlDB statements.",
+    ),
     ("TO_JSONB", "Converts a value to JSONB. Not in ksqlDB statements."),
     ("TO_JSON_STRING", "The value as JSON."),
     (

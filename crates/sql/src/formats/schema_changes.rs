@@ -33,7 +33,7 @@ type Path = Vec<String>;
 /// A record's schema, and the indexes of its Protobuf message.
 type Writer = (SchemaId, Vec<usize>);
 
-/// What a writer's schema means for the columns.
+/// The effect of a writer's schema on the columns.
 #[derive(Default)]
 struct Verdict {
     is_later: bool,

@@ -39,7 +39,7 @@ pub(crate) fn with_used_fields(source: &Source, query: &Query) -> Arc<Source> {
     Arc::new(narrowed)
 }
 
-/// What a query reads, with all names in uppercase.
+/// The columns and fields that a query reads, with all names in uppercase.
 #[derive(Default)]
 struct Usage {
     /// Each column's name, followed by the fields that an expression selects from it.

@@ -119,7 +119,8 @@ pub fn to_row(columns: &[Json]) -> Row {
 
 /// Returns the milliseconds of a `TIMESTAMP`.
 fn parse_timestamp(text: &str) -> Option<i64> {
-    Some(format!("{text}Z").parse::<jiff::Timestamp>().ok()?.as_millisecond())
+    let instant = text.parse::<jiff::Timestamp>().or_else(|_| format!("{text}Z").parse());
+    Some(instant.ok()?.as_millisecond())
 }
 
 /// Repeats a check until it passes, or returns its last error after the timeout.

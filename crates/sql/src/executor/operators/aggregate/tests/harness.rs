@@ -8,7 +8,7 @@ use ottla_sim_support::SimRng;
 use crate::batch::{Batch, BatchBuilder, ROWS_MAX};
 use crate::datum::{Datum, Row};
 use crate::executor::operator::{Operator, OperatorFactory};
-use crate::executor::operators::aggregate::{single, two_phase};
+use crate::executor::operators::aggregate::{TwoPhase, single, two_phase};
 use crate::executor::progress::Progress;
 use crate::executor::testing::TestContext;
 use crate::functions::{FunctionContext, FunctionRegistry};
@@ -114,9 +114,15 @@ impl Query {
         Node { columns, kind, key, ..self.input.clone() }
     }
 
+    /// Splits the aggregation, which cannot keep the sign of a distinct zero then.
+    pub fn phases(&self) -> TwoPhase {
+        let aggregate = Aggregate { keeps_spellings: false, ..self.aggregate.clone() };
+        two_phase(&aggregate, &self.input, &self.output()).expect("phases")
+    }
+
     /// Starts the operators before and after the shuffle.
     pub fn start_phases(&self) -> (Harness, Harness) {
-        let phases = two_phase(&self.aggregate, &self.input, &self.output()).expect("phases");
+        let phases = self.phases();
         (Harness::new(self, phases.partial), Harness::new(self, phases.merge))
     }
 

@@ -7,7 +7,6 @@ use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::harness::{DECIMAL, DOUBLE, FLAG, Harness, KEY, NUMBER, Query, TEXT, batch};
 use crate::datum::{Datum, Row};
-use crate::executor::operators::aggregate::two_phase;
 use crate::parser::syntax::SourceKind;
 use crate::standard::plan::{AggregateCall, QueryMode};
 
@@ -128,7 +127,7 @@ fn two_phases_match_the_model() {
         let _guard = SeedGuard(seed);
         let rng = SimRng::new(seed);
         let query = random_query(&rng, SourceKind::Stream);
-        let phases = two_phase(&query.aggregate, &query.input, &query.output()).expect("phases");
+        let phases = query.phases();
         let mut senders = [(); 2].map(|()| Harness::new(&query, phases.partial.clone()));
         let mut merge = Harness::new(&query, phases.merge);
         let mut rows = Vec::new();
