@@ -123,7 +123,7 @@ OPERATIONS = {
     "num": """$num $arithmetic $exact; $exact $arithmetic $num; $money $arithmetic $exact; $num % $exact; - $num; ABS($num); SIGN($num);
         ROUND($num); ROUND($exact, $small); TRUNC($num); TRUNC($num, $small); CEIL($num); CEILING($money); FLOOR($num); SQRT($num); LN($num);
         LOG($num); LOG10($num); LOG($exact, $num); EXP($num); POWER($num, $small); POWER($exact, $num); $money ^ $small; DIV($exact, $num);
-        MOD($num, $exact); TRIM_SCALE($num); COALESCE($num, $exact); GREATEST($num, $exact); NULLIF($num, $exact);
+        MOD($num, $exact); TRIM_SCALE($num); COALESCE($num, $exact); GREATEST($num, $exact); NULLIF($num, $exact); NULLIF($number, $number)::NUMERIC;
         CASE WHEN $bool THEN $exact ELSE $num END; $number::NUMERIC; $string::NUMERIC; $num::NUMERIC(8, 3); $jsonb::NUMERIC;
         EXTRACT($field FROM $moment); EXTRACT($field FROM $time); EXTRACT($field FROM $span)""",
     "money": "$number::NUMERIC(12, 2); $string::NUMERIC(12, 2)",

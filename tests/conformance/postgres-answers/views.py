@@ -304,6 +304,8 @@ class Round:
         """Judges rows without an order. One answer can have both rounded floats and a choice among equal values."""
         reference = self.session.reference
         outcome, reason = judge(reference, f"SELECT * FROM ({sql}) v", expected, actual)
+        if outcome == Outcome.MISSED_ERROR and self.overflows_in_aggregate(sql, expected):
+            return Outcome.UNDETERMINED, "an intermediate result of one of PostgreSQL's aggregates overflows"
         if reason != "values" or not FLOAT_AGGREGATE.search(sql):
             return outcome, reason
         floats = [index for index, kind in enumerate(expected.types) if kind in TOLERANCES and re.fullmatch(r"c\d", expected.names[index])]
@@ -313,6 +315,12 @@ class Round:
             if judge(reference, f"SELECT {', '.join(left.names)} FROM ({sql}) v", left, right)[0] in WRONG:
                 return outcome, reason
         return Outcome.UNDETERMINED, "a rule allows the differences in each aggregate of floats, and in the other columns"
+
+    def overflows_in_aggregate(self, sql: str, expected: Answer) -> bool:
+        """Returns true if PostgreSQL's error disappears when the aggregates that add up squares only count their arguments."""
+        counting = re.sub(r"\b(AVG|VARIANCE|VAR_\w+|STDDEV\w*)\(", "COUNT(", sql)
+        counting = re.sub(r"\b(CORR|COVAR_\w+|REGR_\w+)\(", "REGR_COUNT(", counting)
+        return expected.message.endswith("out of range: overflow") and not execute(self.session.reference, counting).state
 
     def is_same(self, view: Answer, own: Answer) -> bool:
         """Allows another of several errors, and another notation of an equal value, such as 1.0 for 1.00. `judge` checks both."""
