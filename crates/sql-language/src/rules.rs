@@ -118,20 +118,26 @@ impl Collation {
         match (left, right) {
             (Datum::String(left), Datum::String(right)) => self.compare_strings(left, right),
             (Datum::Array(left), Datum::Array(right)) if self == Self::Postgresql => {
-                let pairs = left.iter().zip(right.iter());
-                let mut orderings = pairs.map(|(left, right)| {
-                    left.is_null().cmp(&right.is_null()).then_with(|| self.compare(left, right))
-                });
-                orderings
-                    .find(|ordering| ordering.is_ne())
-                    .unwrap_or_else(|| left.len().cmp(&right.len()))
+                self.compare_parts(left.iter().zip(right.iter())).then(left.len().cmp(&right.len()))
             }
+            (Datum::Struct(left), Datum::Struct(right)) if self == Self::Postgresql => self
+                .compare_parts(
+                    left.iter().zip(right.iter()).map(|(left, right)| (&left.1, &right.1)),
+                ),
             _ if self == Self::Postgresql && left.is_floating() && right.is_floating() => {
                 let [left, right] = [left, right].map(|value| value.as_f64().map(canonical_double));
                 left.unwrap_or_default().total_cmp(&right.unwrap_or_default())
             }
             _ => left.cmp(right),
         }
+    }
+
+    /// Returns the order of the first pair that differs. NULL is the highest value.
+    fn compare_parts<'d>(self, pairs: impl Iterator<Item = (&'d Datum, &'d Datum)>) -> Ordering {
+        let mut orderings = pairs.map(|(left, right)| {
+            left.is_null().cmp(&right.is_null()).then_with(|| self.compare(left, right))
+        });
+        orderings.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
     }
 
     /// Returns true if `later` replaces `current` as the result of `MAX` or `MIN`. Of equal values,

@@ -80,6 +80,22 @@ impl Compiler<'_> {
         {
             self.align_strings([left, right], [first, second])?;
         }
+        let mut kept_type = None;
+        if is_postgresql
+            && name == "NULLIF"
+            && let [Some(first), Some(second)] = &types_of(&typed)[..]
+            && first != second
+        {
+            kept_type = is_compared_unconverted(first, second).then(|| first.clone());
+            // PostgreSQL compares a `real` with another type of number as a double.
+            if first.is_numeric()
+                && second.is_numeric()
+                && [first, second].contains(&&SqlType::Real)
+            {
+                let widened = typed.into_iter().map(|value| self.convert(value, SqlType::Double));
+                typed = widened.collect::<Result<_>>()?;
+            }
+        }
         if self.needs_instants(name, arguments, &typed) {
             typed = typed.into_iter().map(|argument| self.as_instant(argument)).collect();
         }
@@ -153,13 +169,8 @@ impl Compiler<'_> {
         {
             return self.convert(self.finish_call(call, function.result), kind);
         }
-        if is_postgresql
-            && name == "NULLIF"
-            && let [Some(first), Some(second)] = &kinds[..]
-            && first != second
-            && is_compared_unconverted(first, second)
-        {
-            return self.convert(self.finish_call(call, function.result), first.clone());
+        if let Some(kind) = kept_type {
+            return self.convert(self.finish_call(call, function.result), kind);
         }
         if name == "COALESCE" && self.is_standard() {
             return Ok(coalesce(call, function.result));

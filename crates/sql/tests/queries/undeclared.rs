@@ -193,6 +193,26 @@ fn view_follows_a_later_schema_or_fails() {
 }
 
 #[test]
+fn view_fails_instead_of_converting_an_added_branch() {
+    let record = |name: &str, kind: &str| {
+        format!(
+            r#"{{"type":"record","name":"{name}","fields":[{{"name":"{name}x","type":{kind}}}]}}"#
+        )
+    };
+    let [a, b, c] = ["A", "B", "C"].map(|name| record(name, r#""int""#));
+    for (first, later, is_readable) in [
+        (r#""int","string""#.to_owned(), r#""long","string""#.to_owned(), false),
+        (format!(r#"{a},"null""#), format!(r#"{a},"null",{b}"#), false),
+        (format!("{a},{b}"), format!("{a},{b},{c}"), true),
+    ] {
+        let [first, later] = [first, later].map(|branches| record("R", &format!("[{branches}]")));
+        let select = "SELECT * FROM events";
+        let row = row_after_change(SchemaType::Avro, (&first, &[0, 2]), (&later, &[0, 2]), select);
+        assert_eq!(row.is_some(), is_readable, "{later}");
+    }
+}
+
+#[test]
 fn earlier_schema_may_lack_a_column_whatever_its_id() {
     let mut engine = engine();
     let kind = SchemaType::Protobuf;

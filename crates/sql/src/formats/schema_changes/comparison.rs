@@ -80,8 +80,8 @@ impl<'m> Comparison<'m> {
         }
     }
 
-    /// Compares the branches that both types have. A value never has a removed branch. A type with
-    /// several branches is a struct, which lacks an added branch as it would lack an added field.
+    /// Compares the branches that both types have. A value never has a removed branch. The codecs
+    /// would convert the values of an added branch, unless a struct of several branches can omit it.
     fn branches(
         &mut self,
         old: TypeId,
@@ -95,19 +95,31 @@ impl<'m> Comparison<'m> {
         };
         let (old_model, new_model) = (self.old, self.new);
         let (old_branches, new_branches) = (all(old_model, old), all(new_model, new));
-        if let [only] = old_branches[..]
-            && new_branches.iter().any(|id| !can_follow(old_model.get(only), new_model.get(*id)))
-        {
+        let is_similar = |one: &Type, other: &Type| {
+            one.name == other.name && discriminant(&one.kind) == discriminant(&other.kind)
+        };
+        let is_readable = |id: &TypeId| {
+            let branch = new_model.get(*id);
+            let count = |model: &Model, branches: &[TypeId]| {
+                branches.iter().filter(|id| is_similar(model.get(**id), branch)).count()
+            };
+            let is_added = count(new_model, &new_branches) > count(old_model, &old_branches);
+            match (&old_branches[..], &branch.kind) {
+                _ if !is_added => true,
+                ([_], Kind::Record(_) | Kind::Array(_) | Kind::Map { .. }) => false,
+                ([only], _) => can_follow(old_model.get(*only), branch),
+                (_, Kind::Record(_)) => branch.name.is_some(),
+                (_, kind) => matches!(kind, Kind::Null),
+            }
+        };
+        if !new_branches.iter().all(is_readable) {
             return Some(retyped(label));
         }
         old_branches.iter().enumerate().find_map(|(index, old_branch)| {
             let declared = old_model.get(*old_branch);
             let only_similar = |model: &Model, branches: &[TypeId]| {
-                let mut similar = branches.iter().copied().filter(|id| {
-                    let other = model.get(*id);
-                    other.name == declared.name
-                        && discriminant(&other.kind) == discriminant(&declared.kind)
-                });
+                let mut similar =
+                    branches.iter().copied().filter(|id| is_similar(model.get(*id), declared));
                 similar.next().filter(|_| similar.next().is_none())
             };
             only_similar(old_model, &old_branches)?;

@@ -73,6 +73,7 @@ impl Binder<'_> {
         rename(&mut fields, &from.columns, from.location)?;
         for field in &mut fields {
             field.source.clone_from(&from.alias);
+            field.is_optional = false;
         }
         Ok(Selection { order, ..Selection::new(relation, fields) })
     }

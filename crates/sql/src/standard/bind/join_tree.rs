@@ -234,6 +234,10 @@ impl Binder<'_> {
         let left_count = left.fields.len();
         let mut fields = left.fields;
         fields.extend(right.fields);
+        for (index, field) in fields.iter_mut().enumerate() {
+            let padding = if index < left_count { JoinType::Right } else { JoinType::Left };
+            field.is_optional |= [padding, JoinType::Full].contains(&join.kind);
+        }
         self.qualify(&fields);
         let mut merged = Computed::new();
         let terms = match &join.form {

@@ -32,6 +32,8 @@ pub(in crate::standard) struct Field {
     pub is_shadowed: bool,
     /// Whether `USING` has replaced the field, so that only `source.*` selects it.
     pub is_merged: bool,
+    /// Whether an outer join can leave out the row of the field's source.
+    pub is_optional: bool,
 }
 
 impl Field {

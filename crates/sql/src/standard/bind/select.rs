@@ -216,6 +216,7 @@ impl Binder<'_> {
                 is_hidden: true,
                 is_shadowed: false,
                 is_merged: false,
+                is_optional: false,
             }));
             column
         };

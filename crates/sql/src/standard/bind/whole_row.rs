@@ -4,8 +4,7 @@ use super::Binder;
 use super::scope::{Field, Scope};
 use crate::error::Result;
 use crate::parser::Names;
-use crate::parser::syntax::{Expr, JoinType};
-use crate::standard::graph::{ColumnId, Step};
+use crate::parser::syntax::Expr;
 use crate::standard::unsupported;
 
 const FUNCTIONS: [&str; 10] = [
@@ -60,26 +59,12 @@ impl Binder<'_> {
         if is_column || fields.is_empty() || is_outer_column() {
             return Ok(None);
         }
-        if fields.iter().all(|field| self.is_padded_by_join(field.column)) {
+        // A missing row is NULL, which the values of its columns do not show.
+        if fields.iter().any(|field| field.is_optional) {
             let construct = "A whole row that an outer join can leave out";
             return unsupported(*location, construct, "List its columns in JSON_BUILD_OBJECT.");
         }
         let member = |field: &&Field| (field.name.clone(), Expr::Resolved(field.column));
         Ok(Some(Expr::Struct(fields.iter().map(member).collect())))
-    }
-
-    /// Returns true if an outer join can set the column to NULL. PostgreSQL's row would then be
-    /// NULL, which the values of its columns do not show.
-    fn is_padded_by_join(&self, column: ColumnId) -> bool {
-        self.graph.relations.iter().any(|relation| {
-            let Step::Join(join) = &relation.step else { return false };
-            let padded = match join.kind {
-                JoinType::Left => &relation.inputs[1..],
-                JoinType::Right => &relation.inputs[..1],
-                JoinType::Full => &relation.inputs[..],
-                _ => &[],
-            };
-            padded.iter().any(|input| self.graph.relations[*input].columns.contains(&column))
-        })
     }
 }

@@ -188,6 +188,14 @@ pub(crate) struct DoubleSums {
     sums: Vec<ExactSum>,
 }
 
+impl DoubleSums {
+    /// Returns true if the column whose sum has this index is always the same finite value.
+    fn is_constant(&self, index: usize) -> bool {
+        let sums = self.sums[index].to_integer().zip(self.sums[index + 1].to_integer());
+        sums.is_some_and(|(sum, squares)| squares * self.count == &sum * &sum)
+    }
+}
+
 impl Kernel for DoubleStatistic {
     type State = DoubleSums;
 
@@ -231,7 +239,15 @@ impl Kernel for DoubleStatistic {
             return Ok(Datum::Null);
         }
         let sums: Option<Vec<_>> = state.sums.iter().map(ExactSum::to_integer).collect();
-        let Some(sums) = sums else { return Ok(Datum::Double(f64::NAN)) };
+        let Some(sums) = sums else {
+            // A finite column without variance makes the divisor zero, whatever the other one has.
+            let is_undefined = match self.0 {
+                Statistic::Correlation => state.is_constant(0) || state.is_constant(2),
+                Statistic::Slope | Statistic::Intercept => state.is_constant(2),
+                _ => false,
+            };
+            return Ok(if is_undefined { Datum::Null } else { Datum::Double(f64::NAN) });
+        };
         // The count times the sum of the products of two columns' distances from their means.
         let spread = |first: usize, second: usize, products: usize| {
             &sums[products] * count - &sums[first] * &sums[second]
