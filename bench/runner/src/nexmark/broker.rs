@@ -18,6 +18,7 @@ const SETTINGS: &str = "\
 log.retention.ms=-1
 log.retention.check.interval.ms=86400000
 group.initial.rebalance.delay.ms=0
+ottla.topic.services.protected=false
 ";
 /// Windowed keys are binary, and this deserializer escapes their tabs and line breaks.
 const ESCAPED_KEYS: &str =
@@ -129,7 +130,7 @@ impl Broker {
     pub fn delete_topics(&self, run: &Run) -> Result<()> {
         // A pattern would skip the internal topics.
         let listing = output(self.tool("topics").arg("--list"))?;
-        let is_of_run = |name: &&str| name.contains(&run.id) && !name.ends_with("_command_topic");
+        let is_of_run = |name: &&str| name.contains(&run.id);
         let names: Vec<&str> = listing.lines().filter(is_of_run).collect();
         output(self.tool("topics").args(["--delete", "--topic", &names.join(",")]))?;
         Ok(())
