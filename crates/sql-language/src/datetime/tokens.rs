@@ -201,7 +201,10 @@ impl Clock {
     /// `prefers_seconds` is set.
     pub fn parse(text: &str, prefers_seconds: bool) -> InputResult<Self> {
         let (whole, fraction) = split_fraction(text)?;
-        let fields = whole.split(':').map(number).collect::<InputResult<Vec<_>>>()?;
+        let field = |(index, digits): (usize, &str)| {
+            if index > 0 && digits.is_empty() { Ok(0) } else { number(digits) }
+        };
+        let fields = whole.split(':').enumerate().map(field).collect::<InputResult<Vec<_>>>()?;
         let [hours, minutes, seconds] = match fields[..] {
             [minutes, seconds] if prefers_seconds || fraction.is_some() => [0, minutes, seconds],
             [hours, minutes] => [hours, minutes, 0],

@@ -14,6 +14,8 @@ use super::{
 };
 
 const GUARD_DIGITS: i32 = 30;
+/// The significant digits of the logarithm from which a power's magnitude is estimated.
+const ESTIMATE_DIGITS: i32 = 8;
 /// Limits the time of a series, which grows faster than the square of its digits.
 const WORKING_DIGITS_MAX: i32 = 5000;
 /// An integer power with at most this many digits is computed exactly.
@@ -84,8 +86,12 @@ pub fn power(base: &Decimal, power: &Decimal) -> NumericResult {
     // The power multiplies the logarithm's error.
     let lost_digits = exponent(power).max(0);
     let logarithm = |bits| (fixed_ln(&absolute, bits) * to_fixed(power, bits)) >> bits;
-    let bits = working_bits(lost_digits)?;
-    let estimate = ratio(logarithm(bits), one(bits), GUARD_DIGITS / 2).to_double();
+    // The estimate has PostgreSQL's precision, which decides the scale of a power of ten.
+    let digits = (ESTIMATE_DIGITS - ln_exponent(&absolute)?).max(0);
+    let bits = working_bits(digits)?;
+    let rough = ratio(fixed_ln(&absolute, bits), one(bits), digits);
+    let product = Decimal::new(rough.unscaled * &power.unscaled, digits + power.scale);
+    let estimate = product.with_scale(digits, Rounding::HalfUp).to_double();
     let magnitude = (estimate * LOG10_E) as i32;
     let scale = match small {
         Some(_) => chosen_scale(0, base.scale),

@@ -100,7 +100,9 @@ fn register_searches(functions: &mut FunctionRegistry) {
         |array: &Datum, result| Ok(if array.is_null() { Datum::Null } else { result });
     for params in ["ARRAY<T>, T", "ARRAY<T>, T, INTEGER"] {
         functions.add_lenient("ARRAY_POSITION", params, "INTEGER", |a| {
-            if !a[0].is_null() && a.get(2).is_some_and(Datum::is_null) {
+            // PostgreSQL does not look at the initial position if it has nothing to search for.
+            let is_candidate = |element: &Datum| element.is_null() || !a[1].is_null();
+            if array_arg(a, 0).iter().any(is_candidate) && a.get(2).is_some_and(Datum::is_null) {
                 return Err("The initial position must not be null".to_owned());
             }
             let position = positions(a).find(|position| i64::from(*position) >= integer_arg(a, 2));
