@@ -44,8 +44,12 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
             Step::Aggregate { aggregate, .. }
                 if fails_rows && aggregate.window.is_none() && !aggregate.groups.is_empty() =>
             {
-                let is_uniform = |column: &ColumnId| !graph.columns[*column].kind.has_spellings();
-                let groups = aggregate.groups.iter().copied().filter(is_uniform).collect();
+                // A condition on a session's bounds would make the session keep its rows.
+                let can_filter = |column: &ColumnId| {
+                    let column = &graph.columns[*column];
+                    !column.kind.has_spellings() && column.role != Role::WindowBound
+                };
+                let groups = aggregate.groups.iter().copied().filter(can_filter).collect();
                 earlier[inputs[0]].filters.extend(take_terms(filters, &groups));
             }
             Step::Union(outputs) if fails_rows => {

@@ -129,3 +129,21 @@ fn results_that_are_about_to_expire_draw_one_warning() {
         }
     }
 }
+
+#[test]
+fn condition_on_a_sessions_bounds_keeps_its_rows_out_of_the_state() {
+    let mut engine = engine();
+    run(
+        &mut engine,
+        "CREATE STREAM bids (bidder BIGINT, t BIGINT, WATERMARK FOR t AS t - INTERVAL '4' SECOND)
+         WITH (KAFKA_TOPIC='bids', VALUE_FORMAT='JSON', PARTITIONS=1);",
+    );
+    let statement = "EXPLAIN CREATE MATERIALIZED VIEW v AS SELECT bidder, COUNT(*), window_start
+        FROM TABLE(SESSION(TABLE bids PARTITION BY bidder, DESCRIPTOR(t), INTERVAL '10' SECOND))
+        GROUP BY bidder, window_start, window_end HAVING UNIX_TIMESTAMP(window_end) < 5000 EMIT FINAL;";
+    let parsed = engine.parse(statement).expect("a statement");
+    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else {
+        panic!("expected an explanation")
+    };
+    assert!(text.contains("by (bidder) in sessions"), "{text}");
+}
