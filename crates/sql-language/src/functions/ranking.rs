@@ -67,7 +67,10 @@ impl Position {
     /// Returns the result, given the value at the position and the next one.
     pub fn interpolate(self, value: &Datum, next: &Datum) -> Datum {
         match (value, next) {
-            _ if self.weight == 0.0 || value == next => value.clone(),
+            _ if self.weight == 0.0 => value.clone(),
+            // Interpolating between two negative zeros gives 0.
+            (Datum::Double(0.0), Datum::Double(0.0)) if !self.rounds_to_ms => Datum::Double(0.0),
+            _ if value == next => value.clone(),
             (Datum::Double(value), Datum::Double(next)) => {
                 Datum::Double(value + self.weight * (next - value))
             }
