@@ -1,6 +1,6 @@
 //! Remembers what a session has written, so that its later queries can wait for it.
 //!
-//! An HTTP request is a session of its own. A client that continues a session gets the writes as
+//! Each HTTP request is a new session. A client that continues a session gets the writes as
 //! JSON, such as `{"orders":{"0":[12,1767225600000]}}`, and sends them with each later request, to any server.
 
 use std::sync::Arc;

@@ -31,7 +31,8 @@ impl<'m> Comparison<'m> {
 
     /// Returns why the new schema's values cannot be read into a column of the old schema.
     pub fn column(&mut self, name: &str, paths: &[Path], is_unwrapped: bool) -> Option<String> {
-        let (old, new) = (self.old.root(), self.new.root());
+        let old = self.old.root();
+        let new = self.new.root();
         if is_unwrapped {
             return self.value(old, new, &paths.iter().map(Vec::as_slice).collect(), name);
         }
@@ -64,7 +65,8 @@ impl<'m> Comparison<'m> {
         used: &Used<'_>,
         label: &str,
     ) -> Option<String> {
-        let (old, new) = (self.old.get(old_id), self.new.get(new_id));
+        let old = self.old.get(old_id);
+        let new = self.new.get(new_id);
         if matches!(old.kind, Kind::Union { .. }) || matches!(new.kind, Kind::Union { .. }) {
             return self.branches(old_id, new_id, used, label);
         }
@@ -93,8 +95,10 @@ impl<'m> Comparison<'m> {
             Kind::Union { .. } => model.branches(id),
             _ => vec![id],
         };
-        let (old_model, new_model) = (self.old, self.new);
-        let (old_branches, new_branches) = (all(old_model, old), all(new_model, new));
+        let old_model = self.old;
+        let new_model = self.new;
+        let old_branches = all(old_model, old);
+        let new_branches = all(new_model, new);
         let is_similar = |one: &Type, other: &Type| {
             one.name == other.name && discriminant(&one.kind) == discriminant(&other.kind)
         };
