@@ -180,7 +180,7 @@ impl Compiler<'_> {
 
     pub(super) fn in_list(&mut self, value: &Expr, items: &[Expr]) -> Result<TypedExpr> {
         let all: Vec<_> = std::iter::once(value).chain(items).collect();
-        // A constructor can lack a type of its own.
+        // A constructor can be untyped.
         let is_constructor =
             |item: &&Expr| matches!(item, Expr::Array(_) | Expr::Map(_) | Expr::Struct(_));
         if self.rules == Rules::Postgresql && !all.iter().any(is_constructor) {

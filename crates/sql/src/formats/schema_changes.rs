@@ -203,7 +203,7 @@ fn outage(reason: String) -> String {
 }
 
 /// Returns the models of a record's type in the inferred schema and in its own. Returns `None` if a
-/// schema is invalid, or if the record is a new Protobuf message, which has columns of its own.
+/// schema is invalid, or if the record is a new Protobuf message, which has other columns.
 fn models(
     inferred: &RegisteredSchema,
     written: &RegisteredSchema,

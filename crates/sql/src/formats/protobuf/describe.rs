@@ -2,7 +2,7 @@
 //!
 //! Such a schema has no NULL for an array, a map or their elements, and Connect's converter reads its
 //! times in milliseconds. With exact nulls, which new views have, each array, map and element is
-//! therefore a message of its own, and field options name the types that Protobuf cannot tell apart.
+//! therefore a separate message, and field options name the types that Protobuf cannot tell apart.
 
 use std::fmt::Write as _;
 
