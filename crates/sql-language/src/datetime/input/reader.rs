@@ -14,6 +14,8 @@ pub struct Reader<'z> {
     session: Session<'z>,
     date: DateFields,
     clock: Option<Clock>,
+    /// The fraction of a date's field, which PostgreSQL takes for that of the second.
+    stray_fraction_us: Option<i64>,
     zone: Option<Zone>,
     is_pm: Option<bool>,
     is_bc: Option<bool>,
@@ -22,8 +24,16 @@ pub struct Reader<'z> {
 
 impl<'z> Reader<'z> {
     fn new(session: Session<'z>) -> Self {
-        let date = DateFields::default();
-        Self { session, date, clock: None, zone: None, is_pm: None, is_bc: None, weekday: None }
+        Self {
+            session,
+            date: DateFields::default(),
+            clock: None,
+            stray_fraction_us: None,
+            zone: None,
+            is_pm: None,
+            is_bc: None,
+            weekday: None,
+        }
     }
 
     /// Reads lowercase text that has a date.
@@ -111,6 +121,11 @@ impl<'z> Reader<'z> {
         let has_fraction = text.contains('.');
         if has_fraction && self.date.is_empty() {
             self.add_date(text)
+        } else if matches!(text.find('.'), Some(1..=2)) {
+            let (digits, fraction) = split_fraction(text)?;
+            self.stray_fraction_us = Some(fraction_us(fraction));
+            // The fraction counts toward the length, which decides whether the field is a year.
+            self.date.add_number(&format!("{digits:0>width$}", width = text.len()))
         } else if has_fraction || self.date.is_complete() {
             self.add_compact_time(text)
         } else if text.len() >= 6 && (self.date.is_empty() || self.clock.is_none()) {
@@ -161,6 +176,7 @@ impl<'z> Reader<'z> {
             Some(Token::Clock(text)) => {
                 let clock = Clock::parse(text, false)?;
                 checked_time_us(clock)?;
+                self.stray_fraction_us = None;
                 set_once(&mut self.clock, clock)
             }
             Some(Token::Number(text)) => self.add_compact_time(text),
@@ -180,6 +196,7 @@ impl<'z> Reader<'z> {
             6 => number(digits)?,
             _ => return Err(InputError::Syntax),
         };
+        self.stray_fraction_us.take_if(|_| fraction.is_some());
         let seconds_us = value % 100 * SECOND_US + fraction_us(fraction);
         let clock = Clock { hours: value / 10_000, minutes: value / 100 % 100, seconds_us };
         set_once(&mut self.clock, clock)
@@ -200,6 +217,9 @@ impl<'z> Reader<'z> {
 
     fn time_us(&self) -> InputResult<i64> {
         let mut clock = self.clock.unwrap_or_default();
+        if let Some(fraction_us) = self.stray_fraction_us {
+            clock.seconds_us += fraction_us - clock.seconds_us % SECOND_US;
+        }
         if let Some(is_pm) = self.is_pm {
             if clock.hours > 12 {
                 return Err(InputError::FieldOutOfRange);
