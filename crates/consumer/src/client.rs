@@ -326,6 +326,15 @@ impl Consumer {
         Some((state.end? - state.position.ok()?.offset).max(0))
     }
 
+    /// Returns the offset up to which a partition must be read before its records give every key's
+    /// value. Compaction may have removed an earlier record in favor of any record before this
+    /// offset. Returns 0 if the consumer has passed no removed record.
+    pub fn compaction_horizon(&self, partition: &TopicPartition) -> i64 {
+        let Some(state) = self.positions.get(partition) else { return 0 };
+        // The log may have been truncated since.
+        state.compaction_horizon.min(state.end.unwrap_or(i64::MAX))
+    }
+
     /// Finds the first record in each partition with a timestamp at or after the given time, in
     /// milliseconds since the Unix epoch. The result is `None` if there is no such record.
     pub async fn offsets_for_times(

@@ -67,6 +67,8 @@ pub(super) struct CompletedFetch {
     aborted: VecDeque<(i64, i64)>,
     /// Producer IDs whose current transaction was aborted.
     aborting: HashSet<i64>,
+    /// Whether compaction has removed a record from the batches that were opened.
+    pub(super) is_compacted: bool,
     options: ReadOptions,
 }
 
@@ -88,6 +90,7 @@ impl CompletedFetch {
             next: position,
             aborted: aborted.into(),
             aborting: HashSet::new(),
+            is_compacted: false,
             options,
         }
     }
@@ -160,6 +163,8 @@ impl CompletedFetch {
         if after.offset <= self.next.offset {
             return Ok(());
         }
+        self.is_compacted |=
+            batch.base_offset > self.next.offset || batch.count <= batch.last_offset_delta;
         if self.options.check_crcs {
             batch.check_crc().map_err(|error| self.unreadable(&error.to_string()))?;
         }

@@ -247,7 +247,13 @@ impl Fetcher {
                 paused.push_back(fetched);
                 continue;
             }
-            match fetched.take(&mut budget, &mut records) {
+            let taken = fetched.take(&mut budget, &mut records);
+            if fetched.is_compacted
+                && let Some(state) = positions.get_mut(&fetched.partition)
+            {
+                state.compaction_horizon = state.end.unwrap_or_default();
+            }
+            match taken {
                 Ok((position, done)) => {
                     positions.advance(&fetched.partition, position);
                     if !done {

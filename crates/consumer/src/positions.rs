@@ -62,6 +62,8 @@ pub(super) struct PartitionState {
     /// End of the readable records in the last response: the high watermark, or the last stable offset for
     /// `read_committed`.
     pub(super) end: Option<i64>,
+    /// See [`Consumer::compaction_horizon`](crate::Consumer::compaction_horizon).
+    pub(super) compaction_horizon: i64,
     /// The follower that the leader chose as the preferred read replica (KIP-392), and when its
     /// lease expires.
     preferred: Option<(i32, Instant)>,
@@ -142,6 +144,7 @@ impl Positions {
                 position: Err(lookup),
                 paused: false,
                 end: None,
+                compaction_horizon: 0,
                 preferred: None,
                 displaced: None,
                 listed_offset: None,
@@ -235,6 +238,7 @@ impl Positions {
             state.version = self.last_version;
             state.displaced = displaced;
             state.end = None;
+            state.compaction_horizon = 0;
         }
         let recorded = self.origins.record(partition, new_id, position.offset);
         if let Some(old_id) = displaced.map(|before| before.topic_id).or(recorded) {

@@ -297,6 +297,11 @@ impl SqlConfig {
     pub(crate) fn command_topic(&self) -> String {
         format!("_confluent-ksql-{}_command_topic", self.service_id())
     }
+
+    /// Returns the name of the topic that has the views' cuts and marks.
+    pub(crate) fn cuts_topic(&self) -> String {
+        format!("_confluent-ksql-{}_cuts", self.service_id())
+    }
 }
 
 /// Collects the TLS settings and prepends `start` to their names. Settings with `prefix` override

@@ -153,16 +153,6 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
     }
 }
 
-/// Returns false only if the topic is known not to be compacted.
-pub(crate) async fn may_be_compacted(admin: &Admin, topic: &str) -> bool {
-    let resources = [ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() }];
-    let options = DescribeConfigsOptions::default();
-    let Ok(described) = admin.describe_configs(&resources, &options).await else { return true };
-    let policy =
-        described.iter().find_map(|(_, entries)| value(entries.as_ref().ok()?, CLEANUP_POLICY));
-    policy.is_none_or(|policy| policy.contains("compact"))
-}
-
 fn set_validation(limits: &TopicLimits, entries: &[ConfigEntry]) {
     let is_enabled = |keys: [&str; 2]| {
         let mut values = keys.into_iter().filter_map(|key| value(entries, key));

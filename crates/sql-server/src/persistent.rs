@@ -5,17 +5,17 @@
 
 mod crash;
 pub(crate) mod failover;
-mod failure_topic;
 mod leftovers;
 mod partitioning;
 mod placement;
 pub(crate) mod ranges;
 mod tasks;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ottla_client::admin::TopicRef;
@@ -35,6 +35,7 @@ pub(crate) use leftovers::{find_leftovers, topic_id};
 pub(crate) use partitioning::PartitioningCheck;
 pub(crate) use placement::read_tails;
 pub(crate) use tasks::StatefulTask;
+pub(crate) use topics::create_compacted;
 
 /// Number of recent errors kept per query.
 const ERRORS_MAX: usize = 10;
@@ -112,6 +113,8 @@ pub(crate) struct QueryHandle {
     has_stopped: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
+    /// Whether a source topic was missing at the last failure, and the query has not run since.
+    lacks_source: AtomicBool,
     shown_watermark: Mutex<Option<i64>>,
     /// Whether the query is a placeholder whose topology could not be built.
     is_placeholder: bool,
@@ -127,6 +130,9 @@ impl QueryHandle {
         partitioning: PartitioningCheck,
         leftovers: Option<Leftovers>,
     ) -> Arc<Self> {
+        if let Some(steps) = &query.monitor.steps {
+            steps.set_replacing(leftovers.is_some());
+        }
         Arc::new(Self { leftovers, ..Self::unstarted(query, statement, backoff, partitioning) })
     }
 
@@ -151,6 +157,7 @@ impl QueryHandle {
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
+            lacks_source: AtomicBool::new(false),
             shown_watermark: Mutex::default(),
             is_placeholder: false,
             backoff,
@@ -319,7 +326,8 @@ impl QueryHandle {
         }
         let streams = self.streams()?;
         let Some(blocker) = streams.retriable_error() else {
-            let is_waiting = streams.batch_input_blocked_for()? >= JOIN_WAIT_THRESHOLD;
+            let is_waiting = self.query.monitor.steps.is_none()
+                && streams.batch_input_blocked_for()? >= JOIN_WAIT_THRESHOLD;
             return (is_waiting && !self.is_paused()).then(|| JOIN_WAIT_CAUSE.to_owned());
         };
         let causes: Vec<_> = causes(&blocker).into_iter().map(Error::message).collect();
@@ -359,6 +367,7 @@ impl QueryHandle {
 
     fn has_failed(&self) -> bool {
         match self.streams() {
+            Some(_) if self.lacks_source.load(Ordering::Relaxed) => true,
             Some(streams) => matches!(streams.state(), State::Error | State::PendingError),
             None => !self.errors.lock().is_empty(),
         }
@@ -385,7 +394,7 @@ impl QueryHandle {
             };
             let prepare = async {
                 self.recover_from_failover(admin, producer).await;
-                Box::pin(failure_topic::create(admin, &self.query)).await
+                Box::pin(topics::create_failure_topic(admin, &self.query)).await
             };
             let mut outcome = tokio::select! {
                 prepared = prepare => prepared,
@@ -403,9 +412,10 @@ impl QueryHandle {
             let causes = causes(&error);
             // An outage is not the query's fault, so resume soon after it ends, however long it
             // lasted. A deleted topic may also be recreated.
-            let is_outage = causes.iter().any(|cause| {
-                matches!(cause.kind(), ErrorKind::Timeout | ErrorKind::MissingSourceTopic)
-            });
+            let has_cause = |kind| causes.iter().any(|cause| cause.kind() == kind);
+            let lacks_source = has_cause(ErrorKind::MissingSourceTopic);
+            self.lacks_source.store(lacks_source, Ordering::Relaxed);
+            let is_outage = lacks_source || has_cause(ErrorKind::Timeout);
             let delay = if is_outage { backoff.min(OUTAGE_BACKOFF_MAX) } else { backoff };
             let mut causes: Vec<_> = causes.into_iter().map(Error::message).collect();
             // A query is repaired with statements, not with the command for Streams applications.
@@ -461,6 +471,9 @@ impl QueryHandle {
                 ended = streams.wait_for(State::NotRunning) => return ended,
                 () = streams.wait_for_start_offsets(), if !*self.has_started.borrow() => {
                     self.has_started.send_replace(true);
+                }
+                Ok(()) = streams.wait_for(State::Running), if self.lacks_source.load(Ordering::Relaxed) => {
+                    self.lacks_source.store(false, Ordering::Relaxed);
                 }
                 _ = desired_states.changed() => {}
             }

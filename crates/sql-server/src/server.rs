@@ -41,7 +41,7 @@ use crate::rights::Acls;
 use crate::schemas;
 use crate::select::ClientQueries;
 use crate::statements;
-use crate::views;
+use crate::views::{self, CutLog};
 use changes::Snapshot;
 
 /// Number of command outcomes kept for waiting requests.
@@ -206,6 +206,7 @@ pub(crate) struct Server {
     background_tasks: Mutex<Vec<JoinHandle<()>>>,
     next_query_number: AtomicU64,
     pub peers: Peers,
+    pub cuts: CutLog,
 }
 
 impl Server {
@@ -281,6 +282,8 @@ impl Server {
             now,
         ));
         engine.limits = Some(limits::start(admin.clone()));
+        let cuts = CutLog::default();
+        engine.cuts = Some(cuts.history.clone());
         engine.compressed_size = Some(limits::compressed_size);
         // Query numbers start at random, so that the IDs of push queries differ between servers.
         let first_query_number = (engine.function_context.random)() >> 24;
@@ -306,12 +309,13 @@ impl Server {
             background_tasks: Mutex::default(),
             next_query_number: AtomicU64::new(first_query_number),
             peers: Peers::default(),
+            cuts,
         });
         *started_server = Some(Arc::clone(&server));
         peers::start(&server);
         let following = acls.follow(server.admin.clone(), Arc::downgrade(&server));
         server.background_tasks.lock().push(tokio::spawn(following));
-        server.background_tasks.lock().push(tokio::spawn(views::guard_disk(Arc::clone(&server))));
+        server.background_tasks.lock().push(tokio::spawn(views::follow_all(Arc::clone(&server))));
         let (Some(log), Some(mut consumer)) = (&server.log, consumer) else {
             statements::run_file(&server).await?;
             views::follow_new(&server);

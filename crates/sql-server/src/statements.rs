@@ -48,6 +48,7 @@ pub(crate) use distribute::topic_to_delete;
 pub(crate) use headless::run_file;
 pub(crate) use queries::is_push_id;
 pub(crate) use session::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session, check_overrides};
+pub(crate) use writes::Writes;
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.
 const COMMAND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);

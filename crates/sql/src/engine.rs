@@ -23,6 +23,7 @@ mod sink;
 mod standard;
 mod statement_plan;
 mod store_query;
+mod stored_scan;
 mod stored_standard;
 mod stream_pull;
 mod table;
@@ -40,6 +41,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use crate::budget::MemoryBudget;
 use crate::catalog::{Catalog, Source};
+use crate::cuts::Cuts;
 use crate::datetime::{ZONE_SETTING, Zone};
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
@@ -194,6 +196,8 @@ pub struct Engine {
     pub compressed_size: Option<CompressedSize>,
     /// The `RETENTION_MS` in the statement that last created or replaced each stream or table.
     pub declared_retention_ms: BTreeMap<String, i64>,
+    /// The service's cuts and marks. Without them, the tasks of a view advance separately.
+    pub cuts: Option<Cuts>,
     /// The memory that all push queries and one-time queries share.
     pub memory_budget: Arc<MemoryBudget>,
     /// Whether the client of a one-time query accepts intervals, instead of their text.
@@ -245,6 +249,7 @@ impl Engine {
             limits: None,
             compressed_size: None,
             declared_retention_ms: BTreeMap::new(),
+            cuts: None,
             memory_budget: MemoryBudget::unlimited(),
             keeps_types: false,
             zone: UTC.to_owned(),

@@ -6,7 +6,7 @@
 //! - [`version`]: the versions of the planning rules
 //! - [`row`], [`schemas`], [`limits`], `windows`: rows, the registry's interface, topic limits and windows
 //! - [`stored`]: serdes for state stores and internal topics
-//! - [`batch`]: weighted rows in typed columns, with their encodings and expression kernels
+//! - [`batch`], [`cuts`]: weighted rows in typed columns, and the offsets at which views stop
 //! - [`formats`]: serialization formats such as JSON, DELIMITED, KAFKA, AVRO and PROTOBUF
 //! - [`catalog`]: streams, tables and custom types
 //! - [`undeclared`]: infers the columns of a topic that has no declaration
@@ -18,6 +18,7 @@
 //! - [`engine`]: executes statements
 pub mod batch;
 pub mod catalog;
+pub mod cuts;
 pub mod dropped_rows;
 pub mod engine;
 mod environment;

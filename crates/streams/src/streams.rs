@@ -283,6 +283,12 @@ impl KafkaStreams {
         live.filter_map(|thread| thread.lagging_since()).map(|since| since.elapsed()).max()
     }
 
+    /// Gives the batch stages a turn, because something besides their input has changed.
+    #[doc(hidden)]
+    pub fn wake(&self) {
+        self.application.threads.lock().iter().for_each(|thread| thread.wake.notify_one());
+    }
+
     /// Returns the longest time for which a batch stage has been leaving a record in its input.
     #[doc(hidden)]
     pub fn batch_input_blocked_for(&self) -> Option<Duration> {

@@ -36,6 +36,8 @@ pub struct View {
     pub expected: Vec<Row>,
     pub is_materialized: bool,
     with_clause: String,
+    /// The query in SQLite's dialect, and the number of its columns.
+    oracle: (String, usize),
 }
 
 impl View {
@@ -81,6 +83,7 @@ impl Pipeline {
             }
             let name = format!("P{seed}_VIEW{}", views.len());
             database.execute_batch(&format!("CREATE TABLE {name} AS {text}")).expect(&text);
+            let width = columns.len();
             inputs.push(Input { name: name.clone(), columns, rows: expected.len() });
             views.push(View {
                 name,
@@ -88,9 +91,22 @@ impl Pipeline {
                 expected,
                 is_materialized: views.len() + 1 == count || !rng.one_in(6),
                 with_clause: view_properties(&rng, registry),
+                oracle: (text, width),
             });
         }
         Self { seed, sources, views, records }
+    }
+
+    /// Returns each view's rows according to SQLite, if only the `included` records exist.
+    pub fn rows_for(&self, included: &[bool]) -> Vec<Vec<Row>> {
+        let records = iter::zip(&self.records, included).filter(|(_, is_included)| **is_included);
+        let database =
+            open(&self.sources, &Vec::from_iter(records.map(|(record, _)| record.clone())));
+        let rows = |View { name, oracle: (text, width), .. }: &View| {
+            database.execute_batch(&format!("CREATE TABLE {name} AS {text}")).expect(text);
+            select(&database, text, *width)
+        };
+        self.views.iter().map(rows).collect()
     }
 }
 

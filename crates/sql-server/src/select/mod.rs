@@ -28,7 +28,7 @@ use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Expr, Query, SelectItem, Statement};
 use ottla_sql::rules::Language;
 use ottla_sql::types::{Column, SqlType};
-use ottla_streams::StreamsConfig;
+use ottla_streams::{State, StreamsConfig};
 use tokio::sync::mpsc;
 
 use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT, SERVER_ERROR};
@@ -36,6 +36,8 @@ use crate::keys;
 use crate::memory::buffer_bytes_max;
 use crate::server::Server;
 use crate::statements::Session;
+use crate::views::offsets::Offsets;
+use crate::views::{ReadPoints, RunningView};
 use notices::Notices;
 pub(crate) use print::PrintedTopic;
 use running::Registration;
@@ -247,24 +249,65 @@ async fn select(
     text: &str,
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
-    match plan(server, query, text, session).await? {
-        SelectPlan::Store(pull) => {
-            let mut skipped = Warning::default();
-            if pull.source.view.is_some() && !session.skips_forwarding {
-                let views = AwaitedViews::new(server, session, query.sources());
+    let views = AwaitedViews::new(server, session, query.sources());
+    let mut stores = view_stores(server, query, &views, session);
+    loop {
+        return match plan(server, query, text, session, stores).await? {
+            SelectPlan::Store(pull) if pull.source.view.is_some() && !session.skips_forwarding => {
                 let has_waited = views.wait_for_writes(server, &[]).await?;
+                let points = ReadPoints::new(server, &[&pull.source.format.topic]);
+                views.read_point(&points, Offsets::new()).await?;
                 let age_max = if has_waited { Duration::ZERO } else { LOOKUP_CHECK_AGE_MAX };
-                skipped = views.check_failures(server, age_max).await?;
+                let skipped = views.check_failures(server, age_max).await?;
+                match pull::run(server, pull, text, session.clone(), skipped).await {
+                    // The view's topic has the same rows.
+                    Err(error) if error.code == SERVER_ERROR && session.partitions.is_none() => {
+                        stores = ViewStores::Unavailable;
+                        continue;
+                    }
+                    outcome => outcome,
+                }
             }
-            pull::run(server, pull, text, session.clone(), skipped).await
-        }
-        _ if session.partitions.is_some() => {
-            let message = "Only a query that reads a state store can be limited to partitions.";
-            Err(ApiError::new(BAD_REQUEST, message))
-        }
-        SelectPlan::Push => push::run(server, query.clone(), text, session.clone()).await,
-        SelectPlan::Batch(plan) => standard::run(server, query, plan, text, session).await,
+            SelectPlan::Store(pull) => {
+                pull::run(server, pull, text, session.clone(), Warning::default()).await
+            }
+            _ if session.partitions.is_some() => {
+                let message = "Only a query that reads a state store can be limited to partitions.";
+                Err(ApiError::new(BAD_REQUEST, message))
+            }
+            SelectPlan::Push => push::run(server, query.clone(), text, session.clone()).await,
+            SelectPlan::Batch(plan) => standard::run(server, query, plan, text, session).await,
+        };
     }
+}
+
+/// Returns how the stores of a query's views can be read.
+fn view_stores(
+    server: &Server,
+    query: &Query,
+    views: &AwaitedViews,
+    session: &Session,
+) -> ViewStores {
+    if session.skips_forwarding {
+        return if session.partitions.is_some() {
+            ViewStores::Remote
+        } else {
+            ViewStores::Complete
+        };
+    }
+    if !matches!(views.pending(server), Ok(None)) {
+        return ViewStores::Unavailable;
+    }
+    let is_remote = |view: RunningView| {
+        view.query.state() == "RUNNING"
+            && view.query.has_statistics()
+            && view.steps().is_some_and(|steps| steps.last_rows().is_none())
+            && view.query.streams().is_some_and(|streams| {
+                streams.state() == State::Running && streams.state_sizes().is_empty()
+            })
+    };
+    let view = RunningView::find(server, &query.from.name);
+    if view.is_some_and(is_remote) { ViewStores::Remote } else { ViewStores::Complete }
 }
 
 async fn plan(
@@ -272,10 +315,8 @@ async fn plan(
     query: &Query,
     text: &str,
     session: &Session,
+    views: ViewStores,
 ) -> Result<SelectPlan, ApiError> {
-    let views = AwaitedViews::new(server, session, query.sources());
-    let is_complete = session.skips_forwarding || matches!(views.pending(server), Ok(None));
-    let views = if is_complete { ViewStores::Complete } else { ViewStores::CatchingUp };
     let metastore = server.metastore();
     let requested = session.requested_language(&metastore.engine);
     let uses_defaults =

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use ottla_http_client::authority;
 use ottla_sql::engine::PullQuery;
+use ottla_sql::executor::Steps;
 use ottla_sql::row::RowValue;
 use ottla_sql::row_error::OnError;
 use ottla_streams::value::Value;
@@ -40,6 +41,8 @@ use crate::statements::Session;
 const QUEUE_CAPACITY: usize = 2;
 /// How long to wait for an unavailable partition.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a view, whose topic is read instead.
+const VIEW_RESTORE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long reads wait for a table to catch up with the existing records, measured from when its
 /// query starts.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -94,14 +97,15 @@ struct ReadProgress {
     read: BTreeSet<i32>,
     /// Servers whose last request failed.
     failed_hosts: BTreeSet<String>,
+    timeout: Duration,
     deadline: Instant,
 }
 
 impl ReadProgress {
-    fn new() -> Self {
+    fn new(timeout: Duration) -> Self {
         let read = BTreeSet::new();
         let failed_hosts = BTreeSet::new();
-        Self { read, failed_hosts, deadline: Instant::now() + RESTORE_TIMEOUT }
+        Self { read, failed_hosts, timeout, deadline: Instant::now() + timeout }
     }
 
     /// Selects the server for a partition: the active host, or the next standby if the active host
@@ -161,7 +165,9 @@ impl PullExecution {
             // The forwarding server handles retries.
             return self.read_local(self.session.partitions.as_ref(), result).await;
         }
-        let mut progress = ReadProgress::new();
+        let is_view = self.query.source.view.is_some();
+        let mut progress =
+            ReadProgress::new(if is_view { VIEW_RESTORE_TIMEOUT } else { RESTORE_TIMEOUT });
         while let Err(error) = self.try_read(&mut progress, result).await {
             let is_final = !result.can_retry() || self.running.is_placeholder();
             if is_final || Instant::now() >= progress.deadline {
@@ -252,7 +258,8 @@ impl PullExecution {
         for location in &locations {
             let host = progress
                 .select_host(location, allows_standbys, |host| is_alive(&self.server, host));
-            if self.is_local(&host) {
+            // The partitions of a view are read together, so that they are in the same state.
+            if self.is_local(&host) && self.running.query.monitor.steps.is_none() {
                 local.push((host, BTreeSet::from([location.partition])));
             } else {
                 remote.entry(host).or_default().insert(location.partition);
@@ -272,7 +279,7 @@ impl PullExecution {
             match outcome.map_err(ReadError::into_message) {
                 Ok(()) => {
                     progress.read.extend(partitions);
-                    progress.deadline = Instant::now() + RESTORE_TIMEOUT;
+                    progress.deadline = Instant::now() + progress.timeout;
                 }
                 Err(error) if !result.can_retry() => return Err(error),
                 Err(error) => {
@@ -386,6 +393,21 @@ impl PullExecution {
         partitions: Option<&BTreeSet<i32>>,
         result: &mut ResultSender,
     ) -> Result<(), String> {
+        let steps = self.running.query.monitor.steps.as_ref();
+        let stored = match steps.map(Steps::last_rows) {
+            Some(Some(rows)) => StoreCursor::for_view(&rows, &self.query, partitions),
+            Some(None) if self.query.keys.is_none() => {
+                return Err("it is being restored".to_owned());
+            }
+            _ => self.open_stores(partitions).await?,
+        };
+        result.start_read();
+        let outcome = self.read_stores(stored, result).await;
+        result.end_read(outcome.is_ok()).await;
+        outcome
+    }
+
+    async fn open_stores(&self, partitions: Option<&BTreeSet<i32>>) -> Result<StoreCursor, String> {
         let streams = self.streams()?;
         while streams.catching_up_for().is_some_and(|time| time < CATCH_UP_TIMEOUT) {
             tokio::time::sleep(RETRY_BACKOFF).await;
@@ -395,11 +417,7 @@ impl PullExecution {
         }
         let query = Arc::clone(&self.query);
         let partitions = partitions.cloned();
-        let stored = StoreCursor::new(streams, query, partitions, self.allows_standby_reads());
-        result.start_read();
-        let outcome = self.read_stores(stored, result).await;
-        result.end_read(outcome.is_ok()).await;
-        outcome
+        Ok(StoreCursor::new(streams, query, partitions, self.allows_standby_reads()))
     }
 
     async fn read_stores(

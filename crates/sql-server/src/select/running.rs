@@ -1,5 +1,6 @@
 //! The queries that stream rows to this server's clients: push queries, pull queries on streams,
-//! one-time queries and `PRINT`. All of them count toward `ksql.max.push.queries`.
+//! one-time queries and `PRINT`. `ksql.max.push.queries` limits the queries that end by themselves,
+//! and separately all others, so that subscribers cannot keep a query from running.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,8 @@ pub(crate) struct ClientQueryDescription {
     pub language: Language,
     /// The principal that started the query.
     pub owner: String,
+    /// Whether the query ends once it has read the existing records.
+    pub is_finite: bool,
 }
 
 impl ClientQueryDescription {
@@ -82,11 +85,15 @@ impl ClientQueries {
         limit: usize,
     ) -> Result<Registration, ApiError> {
         let mut running = self.entries.lock();
-        if running.len() >= limit {
+        let is_finite = description.is_finite;
+        if running.values().filter(|other| other.description.is_finite == is_finite).count()
+            >= limit
+        {
+            let kind = if is_finite { "one-time" } else { "push" };
             return Err(ApiError::new(
                 TOO_MANY_QUERIES,
                 format!(
-                    "Maximum number of push queries exceeded: {limit}. Set ksql.max.push.queries to allow more."
+                    "Maximum number of {kind} queries exceeded: {limit}. Set ksql.max.push.queries to allow more."
                 ),
             ));
         }

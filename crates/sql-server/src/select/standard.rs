@@ -4,23 +4,24 @@
 //! produce any number of rows, so the executor itself waits while the client's queue is full.
 
 mod compaction;
+mod gate;
 mod scan;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
-use ottla_sql::engine::{InputTopic, ResultRow, RowOutput, StandardClientQuery};
-use ottla_sql::executor::{ScanRange, statement_error};
+use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
+use ottla_sql::executor::{ViewRows, statement_error};
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_sql::standard::Plan;
 use ottla_streams::task::InputRecord;
-use ottla_streams::{Completeness, Error, ErrorKind, StreamsConfig, to_input_record};
+use ottla_streams::{Completeness, Error, ErrorKind, to_input_record};
 use ottla_world::Worker;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -36,9 +37,11 @@ use crate::error::{ApiError, BAD_REQUEST};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
+use crate::views::ReadPoints;
 pub(crate) use compaction::is_intact;
-use scan::Scan;
+use gate::Gate;
 pub(crate) use scan::ScanProgress;
+use scan::{Part, Scan};
 
 /// Maximum number of row groups queued for a client.
 const QUEUE_CAPACITY: usize = 4;
@@ -81,29 +84,39 @@ struct Client {
 }
 
 enum Reader {
-    Push(Inputs),
-    OneTime(Scan),
+    Push(Box<Inputs>, ReadPoints),
+    OneTime(Box<Scan>),
 }
 
 /// How a query gets its reader.
 enum Start {
-    Now(Box<Reader>),
+    Now(Reader),
     AfterCatchUp { is_push: bool },
 }
 
 impl Reader {
     async fn open(
-        server: &Server,
-        topics: &[InputTopic],
-        ranges: &BTreeMap<String, ScanRange>,
-        config: &StreamsConfig,
+        server: &Arc<Server>,
+        query: &mut StandardClientQuery,
+        views: &AwaitedViews,
         is_push: bool,
     ) -> Result<Self, ApiError> {
-        Ok(if is_push {
-            Self::Push(Inputs::open(server, topics, config).await?)
-        } else {
-            Self::OneTime(Scan::open(server, topics, ranges, config).await?)
-        })
+        let inputs = query.topics.clone();
+        let config = query.config.clone();
+        let names: Vec<_> = inputs.iter().map(|topic| &topic.name[..]).collect();
+        let loadable: Vec<_> = names.iter().copied().filter(|name| query.can_load(name)).collect();
+        let points = ReadPoints::new(server, &names);
+        if is_push {
+            points.synchronize().await;
+            return Ok(Self::Push(Box::new(Inputs::open(server, &inputs, &config).await?), points));
+        }
+        // A subscription receives the session's writes anyway.
+        let (written, ()) =
+            tokio::join!(views.wait_for_writes(server, &names), points.synchronize());
+        written?;
+        let scan =
+            Scan::open(server, &inputs, &loadable, query.ranges.clone(), &config, views, points);
+        Ok(Self::OneTime(Box::new(scan.await?)))
     }
 }
 
@@ -133,9 +146,7 @@ pub(super) async fn run(
     let start = if pending.is_some() {
         Start::AfterCatchUp { is_push }
     } else {
-        wait_for_writes(server, &views, &query.topics, is_push).await?;
-        let reader = Reader::open(server, &query.topics, &query.ranges, &query.config, is_push);
-        Start::Now(Box::new(reader.await?))
+        Start::Now(Reader::open(server, &mut query, &views, is_push).await?)
     };
     let view_change = watch_definitions(server, &sources);
     let columns = query.columns.clone();
@@ -144,6 +155,7 @@ pub(super) async fn run(
         sources,
         topology: query.explanation.clone(),
         language,
+        is_finite: !is_push,
         ..ClientQueryDescription::new(id.clone(), statement, session)
     };
     let registration = server.client_queries.register(description, push_queries_max(server))?;
@@ -179,20 +191,6 @@ pub(super) async fn run(
     })
 }
 
-/// Makes a one-time query wait for the session's writes. A subscription receives them anyway.
-async fn wait_for_writes(
-    server: &Server,
-    views: &AwaitedViews,
-    topics: &[InputTopic],
-    is_push: bool,
-) -> Result<(), ApiError> {
-    if !is_push {
-        let topics: Vec<_> = topics.iter().map(|topic| &topic.name[..]).collect();
-        views.wait_for_writes(server, &topics).await?;
-    }
-    Ok(())
-}
-
 /// Runs a query on its own thread. The allocator keeps freed memory for the thread that allocated it,
 /// and hands it to the next new thread. Queries on changing threads would each leave memory behind.
 async fn run_on_new_thread(
@@ -204,7 +202,7 @@ async fn run_on_new_thread(
 
 async fn execute(
     server: Arc<Server>,
-    query: StandardClientQuery,
+    mut query: StandardClientQuery,
     start: Start,
     views: AwaitedViews,
     reporter: ErrorReporter,
@@ -212,25 +210,22 @@ async fn execute(
 ) -> Outcome {
     let read = async {
         let reader = match start {
-            Start::Now(reader) => *reader,
+            Start::Now(reader) => reader,
             Start::AfterCatchUp { is_push } => {
                 while let Some(progress) = views.wait(&server).await? {
                     client.send(vec![ResultItem::Progress(progress)]).await?;
                 }
-                wait_for_writes(&server, &views, &query.topics, is_push).await?;
-                let reader =
-                    Reader::open(&server, &query.topics, &query.ranges, &query.config, is_push);
-                reader.await.map_err(|error| error.to_string())?
+                Reader::open(&server, &mut query, &views, is_push).await?
             }
         };
         // The end offsets are fixed, so this finds every failure that was committed with those rows.
         client.warnings.add(views.check_failures(&server, Duration::ZERO).await?);
         match reader {
-            Reader::Push(inputs) => tokio::select! {
-                outcome = push(&server, query, inputs, &reporter, &client) => outcome,
+            Reader::Push(inputs, points) => tokio::select! {
+                outcome = push(&server, query, *inputs, points, &reporter, &client) => outcome,
                 error = views.wait_for_failure(&server) => Err(error.into()),
             },
-            Reader::OneTime(scan) => one_time(&server, query, scan, &client).await,
+            Reader::OneTime(scan) => one_time(&server, query, *scan, &client).await,
         }
     };
     tokio::select! {
@@ -243,15 +238,19 @@ async fn push(
     server: &Server,
     mut query: StandardClientQuery,
     mut inputs: Inputs,
+    points: ReadPoints,
     reporter: &ErrorReporter,
     client: &Client,
 ) -> Outcome {
     let mut completeness = watch_partitions(&mut query, &inputs);
+    let mut gate = Gate::new(server, &query, points);
     let mut has_more = false;
     while !query.has_reached_limit() {
-        inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
+        let is_blocked = |key: &TopicPartition| query.is_blocked(&key.topic) || gate.holds(key);
+        inputs.pause_blocked(is_blocked).map_err(|error| error.to_string())?;
         let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
-        let mut records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
+        let polled = inputs.poll_until(timeout, gate.wait_for_marks()).await;
+        let mut records = polled.map_err(|error| error.to_string())?;
         inputs.report_gaps(reporter);
         let now = server.admin.cluster().now_ms();
         completeness.refresh(&server.admin, inputs.cluster(), &Handle::current());
@@ -260,7 +259,7 @@ async fn push(
             completeness = watch_partitions(&mut query, &inputs);
             records.retain(|record| inputs.contains(&record.topic_partition()));
         }
-        let records: Vec<_> = records.into_iter().map(to_input_record).collect();
+        let records: Vec<_> = gate.admit(records).into_iter().map(to_input_record).collect();
         for (key, confirmation) in completeness.confirm(|partition| inputs.position(partition)) {
             query.confirm(&key.topic, key.partition, confirmation);
         }
@@ -268,7 +267,7 @@ async fn push(
         let backlog = |topic: &str, partition: i32| {
             backlogs.get(&TopicPartition::new(topic, partition)).copied()
         };
-        let is_loading = query.starts_with_snapshot && !inputs.has_read_backlog();
+        let is_loading = query.starts_with_snapshot && !gate.is_consistent(&mut inputs);
         let step = |output: &mut RowOutput<'_>| {
             for run in records.chunk_by(is_same_partition) {
                 query.process(run, backlog(&run[0].topic, run[0].partition), now, output)?;
@@ -304,29 +303,64 @@ async fn one_time(
         query.set_partitions(topic, count);
     }
     let mut reported_at = Instant::now();
-    while let Some(topic) = scan.next_topic()? {
-        while !query.has_reached_limit()
-            && let Some(records) = scan.poll().await?
-        {
-            let now = server.admin.cluster().now_ms();
-            let step = |output: &mut RowOutput<'_>| {
-                let mut runs = records.chunk_by(is_same_partition);
-                runs.try_for_each(|run| query.process(run, None, now, output))
-            };
-            client.compute(step).await?;
-            if reported_at.elapsed() >= PROGRESS_INTERVAL {
-                client.send(vec![ResultItem::Progress(scan.progress())]).await?;
-                reported_at = Instant::now();
+    while let Some(part) = scan.next_part()? {
+        let topics = match part {
+            Part::Stored(topic, rows) => {
+                load(&mut query, &topic, &rows, client).await?;
+                vec![topic]
             }
-        }
+            Part::Topics(topics) => {
+                while !query.has_reached_limit()
+                    && let Some(records) = scan.poll().await?
+                {
+                    let now = server.admin.cluster().now_ms();
+                    let step = |output: &mut RowOutput<'_>| {
+                        let mut runs = records.chunk_by(is_same_partition);
+                        runs.try_for_each(|run| query.process(run, None, now, output))
+                    };
+                    client.compute(step).await?;
+                    if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                        client.send(vec![ResultItem::Progress(scan.progress())]).await?;
+                        reported_at = Instant::now();
+                    }
+                }
+                topics
+            }
+        };
         if query.has_reached_limit() {
             return Ok("Limit Reached");
         }
-        client.compute(|output| query.end_topic(&topic, output)).await?;
+        for topic in topics {
+            client.compute(|output| query.end_topic(&topic, output)).await?;
+        }
     }
     drop(scan);
     client.compute(|output| query.finish(output)).await?;
     Ok("Query Completed")
+}
+
+/// Passes the rows in a view's state to a one-time query.
+async fn load(
+    query: &mut StandardClientQuery,
+    topic: &str,
+    rows: &ViewRows,
+    client: &Client,
+) -> Result<(), Stop> {
+    let mut chunks = rows.scan();
+    let mut has_more = true;
+    while has_more && !query.has_reached_limit() {
+        let step = |output: &mut RowOutput<'_>| {
+            let Some(chunk) = chunks.next() else { return Ok(false) };
+            let chunk = chunk.map_err(|cause| {
+                let message =
+                    format!("Cannot read the rows of topic '{topic}'. Run the query again");
+                Error::new(ErrorKind::Streams, message).caused_by(cause)
+            })?;
+            query.load(topic, &chunk, output).map(|()| true)
+        };
+        has_more = client.compute(step).await?;
+    }
+    Ok(())
 }
 
 fn is_same_partition(left: &InputRecord, right: &InputRecord) -> bool {

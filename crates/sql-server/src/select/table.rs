@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ottla_sql::catalog::KeyWindow;
 use ottla_sql::datum::Row;
 use ottla_sql::engine::PullQuery;
+use ottla_sql::executor::{StoredRow as ViewRow, ViewRows};
 use ottla_sql::row::RowValue;
 use ottla_streams::value::{Row as StoredRow, Value};
 use ottla_streams::windows::{Window, WindowedKey};
@@ -18,12 +19,17 @@ use ottla_streams::{
 
 /// A cursor over the matching rows in local state stores.
 pub(super) struct StoreCursor {
-    streams: Arc<KafkaStreams>,
     query: Arc<PullQuery>,
-    partitions: Option<BTreeSet<i32>>,
-    allows_standbys: bool,
-    /// The remaining batches, or `None` until the stores are opened.
-    batches: Option<Batches>,
+    rows: CursorRows,
+}
+
+enum CursorRows {
+    Unopened {
+        streams: Arc<KafkaStreams>,
+        partitions: Option<BTreeSet<i32>>,
+        allows_standbys: bool,
+    },
+    Open(Batches),
 }
 
 /// Batches of stored rows, each with its key's index if it comes from a key lookup.
@@ -50,7 +56,33 @@ impl StoreCursor {
         partitions: Option<BTreeSet<i32>>,
         allows_standbys: bool,
     ) -> Self {
-        Self { streams, query, partitions, allows_standbys, batches: None }
+        Self { query, rows: CursorRows::Unopened { streams, partitions, allows_standbys } }
+    }
+
+    /// Creates a cursor for one state of a view. It looks up the keys that are in `partitions`.
+    pub fn for_view(
+        rows: &ViewRows,
+        query: &Arc<PullQuery>,
+        partitions: Option<&BTreeSet<i32>>,
+    ) -> Self {
+        let entry = |row: ViewRow| (row.key, None, row.values, row.time_ms);
+        let batches: Batches = match &query.keys {
+            None => Box::new(
+                rows.scan().map(move |chunk| Ok((None, chunk?.into_iter().map(entry).collect()))),
+            ),
+            Some(keys) => {
+                let located = keys.iter().enumerate().filter_map(|(index, key)| {
+                    let partition = query.materialization.partition(key)?;
+                    let is_wanted = partitions.is_none_or(|wanted| wanted.contains(&partition));
+                    is_wanted.then(|| (index, partition, key.clone()))
+                });
+                let rows = rows.clone();
+                Box::new(Vec::from_iter(located).into_iter().map(move |(index, partition, key)| {
+                    Ok((Some(index), rows.get(partition, &key)?.into_iter().map(entry).collect()))
+                }))
+            }
+        };
+        Self { query: Arc::clone(query), rows: CursorRows::Open(batches) }
     }
 
     /// Returns the next rows, or `None` at the end. The list is empty if no row in a batch matches,
@@ -74,15 +106,17 @@ impl StoreCursor {
     }
 
     fn read(mut self) -> ottla_streams::Result<Option<(Self, RowBatch)>> {
-        let Some(batches) = &mut self.batches else {
-            let name = &self.query.materialization.store;
-            let stores: Vec<_> =
-                stores(&self.streams, name, self.partitions.as_ref(), self.allows_standbys)?
+        let batches = match &mut self.rows {
+            CursorRows::Open(batches) => batches,
+            CursorRows::Unopened { streams, partitions, allows_standbys } => {
+                let name = &self.query.materialization.store;
+                let stores: Vec<_> = stores(streams, name, partitions.as_ref(), *allows_standbys)?
                     .into_iter()
                     .map(|store| batches(store, &self.query))
                     .collect::<Result<_, _>>()?;
-            self.batches = Some(Box::new(stores.into_iter().flatten()));
-            return Ok(Some((self, RowBatch::default())));
+                self.rows = CursorRows::Open(Box::new(stores.into_iter().flatten()));
+                return Ok(Some((self, RowBatch::default())));
+            }
         };
         let Some((key_index, batch)) = batches.next().transpose()? else { return Ok(None) };
         let result = |(key, window, state, time): StoreEntry| {

@@ -12,10 +12,11 @@ use super::warnings::Warning;
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::rights::{Rights, Scope};
 use crate::server::Server;
-use crate::statements::Session;
+use crate::statements::{Session, Writes};
+use crate::views::offsets::{self, Offsets};
 use crate::views::{
-    self, CatchUp, FlushError, LastWrites, RunningView, describe_failures, obstacle, skip_hint,
-    with_inputs,
+    self, CatchUp, FlushError, LastWrites, ReadPoint, ReadPoints, RunningView, describe_failures,
+    obstacle, skip_hint, with_inputs,
 };
 
 /// How often a waiting query checks whether a view has been paused or has failed.
@@ -23,6 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const HIDDEN_CAUSE: &str = "The cause is shown to users who may read the sources of the view.";
 
 /// The materialized views that a query reads.
+#[derive(Clone)]
 pub(super) struct AwaitedViews {
     names: Vec<String>,
     /// Whether the caller may see the problems of all of these views.
@@ -31,6 +33,7 @@ pub(super) struct AwaitedViews {
     on_error: OnError,
     /// The session's writes when the query began.
     writes: LastWrites,
+    session: Writes,
 }
 
 /// Executes `FLUSH`, for the running views that the caller may see.
@@ -57,7 +60,13 @@ impl AwaitedViews {
         let names = with_inputs(server, names);
         let shows_causes = names.is_empty() || may_see_causes(server, session, &names);
         let on_error = session.on_error(&server.metastore().engine);
-        Self { names, shows_causes, on_error, writes: session.writes.last() }
+        Self {
+            names,
+            shows_causes,
+            on_error,
+            writes: session.writes.last(),
+            session: session.writes.clone(),
+        }
     }
 
     /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
@@ -69,7 +78,9 @@ impl AwaitedViews {
         }
         let inputs = with_inputs(server, [&view.name[..]]);
         for input in inputs.iter().filter_map(|name| RunningView::find(server, name)) {
-            if let Some(obstacle) = obstacle(&input) {
+            if let Some(obstacle) =
+                obstacle(&input).or_else(|| input.steps().and(server.cuts.rejection()))
+            {
                 if !self.shows_causes {
                     return Err(format!("A view has not processed its input yet. {HIDDEN_CAUSE}"));
                 }
@@ -111,6 +122,30 @@ impl AwaitedViews {
         let waiting = views::wait_for_writes(server, &self.names, topics, &self.writes);
         let summary = "The query would miss rows that this session has written.";
         Box::pin(waiting).await.map_err(|error| self.flush_error(summary, error))
+    }
+
+    /// Returns the latest state of the views that is not before what the session has written or seen,
+    /// nor before `floor`.
+    pub async fn read_point(
+        &self,
+        points: &ReadPoints,
+        floor: Offsets,
+    ) -> Result<ReadPoint, ApiError> {
+        if points.is_empty() {
+            return Ok(ReadPoint::default());
+        }
+        let mut known = self.session.floor();
+        known.extend(floor);
+        let summary = "The query cannot read its views in a consistent state.";
+        let point =
+            points.at_least(known).await.map_err(|error| self.flush_error(summary, error))?;
+        self.add_seen(offsets::from_frontier(point.frontier()));
+        Ok(point)
+    }
+
+    /// Keeps the session's later queries from seeing an earlier state.
+    pub fn add_seen(&self, offsets: Offsets) {
+        self.session.add_seen(offsets);
     }
 
     fn flush_error(&self, summary: &str, error: FlushError) -> ApiError {

@@ -200,6 +200,9 @@ async fn status(
     if let Some(cause) = cause_in("ERROR") {
         return ("ERROR", cause);
     }
+    if let Some(cause) = server.cuts.rejection().filter(|_| view.steps().is_some()) {
+        return ("ERROR", Some(cause));
+    }
     let omission = tokio::time::timeout(BROKER_TIMEOUT, omission(server, view)).await;
     if let Ok(Some(reason)) = omission {
         let repair =

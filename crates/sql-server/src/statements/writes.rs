@@ -1,4 +1,4 @@
-//! Remembers what a session has written, so that its later queries can wait for it.
+//! Remembers what a session has written and read, so that its later queries can wait for it.
 //!
 //! Each HTTP request is a new session. A client that continues a session gets the writes as
 //! JSON, such as `{"orders":{"0":[12,1767225600000]}}`, and sends them with each later request, to any server.
@@ -9,22 +9,42 @@ use ottla_client::TopicPartition;
 use ottla_sql::json::{Json, number};
 use parking_lot::Mutex;
 
+use crate::views::offsets::Offsets;
 use crate::views::{LastWrite, LastWrites};
 
 /// A session's last record in each partition. Copies of the session share it.
 #[derive(Clone, Default)]
-pub(crate) struct Writes(Arc<Mutex<LastWrites>>);
+pub(crate) struct Writes {
+    written: Arc<Mutex<LastWrites>>,
+    /// The offsets that the session's queries have seen, directly or through views.
+    seen: Arc<Mutex<Offsets>>,
+}
 
 impl Writes {
     /// Records an acknowledged write. Its offset replaces a higher one from a deleted topic.
     pub fn add(&self, partition: TopicPartition, offset: i64, time_ms: i64) {
         // The response for a duplicate batch has no offset, so readers wait for the whole partition.
         let end = if offset < 0 { i64::MAX } else { offset + 1 };
-        self.0.lock().insert(partition, LastWrite { end, time_ms });
+        self.written.lock().insert(partition, LastWrite { end, time_ms });
     }
 
     pub fn last(&self) -> LastWrites {
-        self.0.lock().clone()
+        self.written.lock().clone()
+    }
+
+    /// Records how far a query has read.
+    pub fn add_seen(&self, offsets: Offsets) {
+        self.seen.lock().extend(offsets);
+    }
+
+    /// Returns the offsets that the session's next query must see.
+    pub fn floor(&self) -> Offsets {
+        let mut floor = self.seen.lock().clone();
+        for (partition, write) in self.last() {
+            let end = floor.entry(partition).or_default();
+            *end = write.end.max(*end);
+        }
+        floor
     }
 
     pub fn to_json(&self) -> Json {
@@ -50,6 +70,6 @@ impl Writes {
                 writes.insert(partition, LastWrite { end, time_ms: time_ms.as_i64()? });
             }
         }
-        Some(Self(Arc::new(Mutex::new(writes))))
+        Some(Self { written: Arc::new(Mutex::new(writes)), ..Self::default() })
     }
 }

@@ -1,5 +1,8 @@
 //! Waits until a view's topic shows the effect of all records that exist now.
 //!
+//! A view that advances in steps says so in its marks. The tasks of any other view are followed with
+//! barriers.
+//!
 //! A task commits its input offsets in the same transaction as its output. Once the source tasks
 //! have committed the end offsets, their rows are therefore in the repartition topics. A barrier
 //! that is written after that follows those rows, and a task consumes it only when it has no work
@@ -9,7 +12,9 @@
 use std::time::Duration;
 
 use ottla_client::{Error, ProducerRecord, TopicPartition};
+use ottla_sql::cuts::{CutRecord, Mark};
 use ottla_sql::executor::barrier;
+use tokio::time::Instant;
 
 use super::offsets::{self, Offsets};
 use super::{CatchUp, RunningView, with_inputs};
@@ -18,6 +23,8 @@ use crate::server::Server;
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub(super) const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// How often a server repeats its request for a view's mark.
+const REQUEST_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Waits for the views that `view` reads, and then for the view itself.
 pub(super) async fn wait(server: &Server, view: &RunningView) -> Result<(), Error> {
@@ -56,11 +63,93 @@ async fn wait_for_one(
     let admin = &server.admin;
     let sources = offsets::partitions(admin, &view.query.query.source_topics).await?;
     let starts = offsets::starts(admin, &sources).await?;
-    let ends = offsets::stable_ends(admin, &sources).await?;
+    let ends = input_ends(server, &view.query.query.source_topics).await?;
     let total = offsets::distance(&starts, &ends);
-    let report = |remaining| report(ScanProgress { read: total - remaining, total });
+    let report = |remaining: i64| report(ScanProgress { read: (total - remaining).max(0), total });
     wait_for_sources(server, view, ends, &report).await?;
     wait_for_results(server, view, &|_| {}).await
+}
+
+/// Returns the offsets up to which a view can read these topics now.
+pub(super) async fn input_ends(
+    server: &Server,
+    topics: &[impl AsRef<str>],
+) -> Result<Offsets, Error> {
+    let mut ends = Offsets::new();
+    let mut unmarked = Vec::new();
+    for topic in topics.iter().map(AsRef::as_ref) {
+        match server.cuts.history.last_mark(topic) {
+            Some(mark) => ends.extend(own_ends(&mark)),
+            None => unmarked.push(topic),
+        }
+    }
+    let partitions = offsets::partitions(&server.admin, &unmarked).await?;
+    ends.extend(offsets::stable_ends(&server.admin, &partitions).await?);
+    Ok(ends)
+}
+
+fn own_ends(mark: &Mark) -> Offsets {
+    offsets::from_frontier(&[(mark.topic.clone(), mark.ends().clone())].into())
+}
+
+/// Lets other views read a replacement, whose predecessor's rows have been deleted, and waits for a
+/// mark that includes the deletions.
+pub(super) async fn complete_replacement(server: &Server, view: &RunningView) -> Result<(), Error> {
+    let Some(steps) = view.steps().filter(|_| view.query.leftovers.is_some()) else {
+        return Ok(());
+    };
+    steps.set_replacing(false);
+    let topic = &view.query.query.sink_topic[..];
+    let partitions = offsets::partitions(&server.admin, &[topic]).await?;
+    let mut ends = offsets::high_watermarks(&server.admin, &partitions).await?;
+    let is_complete = |mark: &Mark, ends: &Offsets| {
+        mark.is_final && offsets::shortfall(&mark.frontier, ends) == 0
+    };
+    loop {
+        let request = ends.iter().map(|(key, end)| (key.partition, *end)).collect();
+        server.cuts.history.write(&CutRecord::Cut(topic.into(), request));
+        let mut changes = server.cuts.changes();
+        let last_mark = || server.cuts.history.last_mark(topic);
+        let marked = async {
+            while !last_mark().is_some_and(|mark| is_complete(&mark, &ends)) {
+                changes.changed().await.expect("the server holds the sender");
+            }
+        };
+        if tokio::time::timeout(REQUEST_INTERVAL, marked).await.is_ok() {
+            return Ok(());
+        }
+        ends = offsets::reachable(&server.admin, &ends).await?;
+    }
+}
+
+/// Waits for a mark of the view that has reached `ends`.
+async fn wait_for_mark(
+    server: &Server,
+    view: &RunningView,
+    mut ends: Offsets,
+    report: &(impl Fn(i64) + Sync),
+) -> Result<(), Error> {
+    let query = &view.query.query;
+    let sources: Vec<_> = ends.keys().cloned().collect();
+    let mut changes = server.cuts.changes();
+    let mut check_at = Instant::now() + POLL_INTERVAL_MAX;
+    loop {
+        let mark = server.cuts.history.last_mark(&query.sink_topic);
+        let mark = mark.filter(|mark| *mark.writer == *query.config.application_id());
+        if mark.is_some_and(|mark| offsets::shortfall(&mark.frontier, &ends) == 0) {
+            report(0);
+            return Ok(());
+        }
+        if tokio::time::timeout_at(check_at, changes.changed()).await.is_err()
+            || Instant::now() >= check_at
+        {
+            // Only the commits show the progress of a long step.
+            let positions = offsets::positions(&server.admin, query, &sources).await?;
+            report(offsets::distance(&positions, &ends).max(1));
+            ends = offsets::reachable(&server.admin, &ends).await?;
+            check_at = Instant::now() + POLL_INTERVAL_MAX;
+        }
+    }
 }
 
 /// Waits until the view has read its sources up to `ends`. Like the following functions, it passes
@@ -71,6 +160,9 @@ pub(super) async fn wait_for_sources(
     mut ends: Offsets,
     report: &(impl Fn(i64) + Sync),
 ) -> Result<(), Error> {
+    if view.steps().is_some() {
+        return wait_for_mark(server, view, ends, report).await;
+    }
     let admin = &server.admin;
     let sources: Vec<_> = ends.keys().cloned().collect();
     let mut backoff = Backoff::default();
@@ -92,6 +184,10 @@ pub(super) async fn wait_for_results(
     view: &RunningView,
     report: &(impl Fn(i64) + Sync),
 ) -> Result<(), Error> {
+    if view.steps().is_some() {
+        // Its mark has followed the results.
+        return Ok(());
+    }
     let admin = &server.admin;
     let query = &view.query.query;
     let shuffles = shuffle_partitions(server, view).await?;

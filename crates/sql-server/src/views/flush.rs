@@ -12,7 +12,9 @@ use ottla_client::{Error, TopicPartition};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::catch_up::{POLL_INTERVAL_MAX, wait_for_results, wait_for_sources, wait_until_stable};
+use super::catch_up::{
+    POLL_INTERVAL_MAX, input_ends, wait_for_results, wait_for_sources, wait_until_stable,
+};
 use super::offsets::{self, Offsets};
 use super::{CatchUp, RunningView, obstacle};
 use crate::server::Server;
@@ -53,7 +55,9 @@ pub(crate) async fn flush(server: &Server, names: &[String]) -> Result<(), Flush
     let views = running(server, names);
     let topics = Vec::from_iter(source_topics(&views));
     let sources = offsets::partitions(&server.admin, &topics).await?;
-    let ends = offsets::high_watermarks(&server.admin, &sources).await?;
+    let mut ends = offsets::high_watermarks(&server.admin, &sources).await?;
+    // The rest of such a topic belongs to a step that has not ended.
+    ends.retain(|partition, _| !server.cuts.history.has_writer(&partition.topic));
     wait_for_views(server, affected_views(&views, &topics).iter().collect(), &ends).await.map(drop)
 }
 
@@ -75,9 +79,8 @@ pub(crate) async fn wait_for_writes(
     if affected.is_empty() && !written.iter().any(|topic| topics.contains(topic)) {
         return Ok(false);
     }
-    let existing = offsets::partitions(&server.admin, &written).await?.into_iter();
-    let ends =
-        existing.filter_map(|partition| Some((partition.clone(), writes.get(&partition)?.end)));
+    let ends = writes.iter().filter(|(partition, _)| written.contains(&&*partition.topic));
+    let ends = ends.map(|(partition, write)| (partition.clone(), write.end));
     let mut ends = offsets::reachable(&server.admin, &ends.collect()).await?;
     if wait_for_views(server, affected.iter().collect(), &ends).await? {
         affected.iter().for_each(|one| one.remember(writes));
@@ -175,9 +178,7 @@ async fn wait_for_view(
     affected: &Affected<'_>,
     mut ends: Offsets,
 ) -> Result<bool, FlushError> {
-    let admin = &server.admin;
-    let outputs = offsets::partitions(admin, &affected.inputs).await?;
-    ends.extend(offsets::stable_ends(admin, &outputs).await?);
+    ends.extend(input_ends(server, &affected.inputs).await?);
     // The view can be replaced in the meantime.
     while let Some(view) = RunningView::find(server, &affected.view.name) {
         ends.retain(|partition, _| view.reads(&partition.topic));
@@ -212,10 +213,10 @@ async fn wait_for_view(
 
 /// The number of offsets that a wait still needs, and when that number last changed.
 #[derive(Default)]
-struct Progress(Mutex<Option<(i64, Instant)>>);
+pub(super) struct Progress(Mutex<Option<(i64, Instant)>>);
 
 impl Progress {
-    fn report(&self, remaining: i64) {
+    pub fn report(&self, remaining: i64) {
         let mut last = self.0.lock();
         if last.is_none_or(|(previous, _)| previous != remaining) {
             *last = Some((remaining, Instant::now()));
@@ -223,7 +224,7 @@ impl Progress {
     }
 
     /// Returns the reason once the wait has an obstacle or has stalled.
-    async fn wait_until_blocked(
+    pub async fn wait_until_blocked(
         &self,
         subject: &str,
         obstacle: impl Fn() -> Option<String>,

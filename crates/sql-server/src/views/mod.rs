@@ -4,11 +4,13 @@
 //! progress topic, so that it still holds after a restart, even if the view is then paused.
 
 mod catch_up;
+mod cut_log;
 mod disk;
 mod failures;
 mod flush;
 pub(crate) mod offsets;
 mod progress;
+mod read_point;
 mod retention;
 mod tombstones;
 
@@ -18,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::{Error, ErrorCode};
+use ottla_sql::executor::Steps;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -25,12 +28,14 @@ use tokio::time::Instant;
 use crate::persistent::{QueryHandle, failover, topic_id};
 use crate::select::ScanProgress;
 use crate::server::Server;
-pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
+pub(crate) use cut_log::CutLog;
+pub(crate) use disk::DISK_FREE_MIN;
 use failures::FailureCounts;
 pub(crate) use failures::{describe_failures, skip_hint};
 pub(crate) use flush::{FlushError, LastWrite, LastWrites, flush, wait_for_writes};
 pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
+pub(crate) use read_point::{ReadPoint, ReadPoints};
 pub(crate) use retention::lost_records;
 use tombstones::TombstoneWatch;
 
@@ -84,6 +89,11 @@ impl RunningView {
 
     pub fn has_caught_up(&self) -> bool {
         *self.query.view.catch_up.borrow() == CatchUp::Done
+    }
+
+    /// Returns the view's steps, if it advances from cut to cut.
+    pub fn steps(&self) -> Option<&Steps> {
+        self.query.query.monitor.steps.as_ref()
     }
 
     fn reads(&self, topic: &str) -> bool {
@@ -169,8 +179,17 @@ pub(crate) fn obstacle(view: &RunningView) -> Option<String> {
     }
 }
 
+/// Does the work that all views share.
+pub(crate) async fn follow_all(server: Arc<Server>) {
+    tokio::select! {
+        () = disk::guard_disk(Arc::clone(&server)) => {}
+        never = cut_log::run(&server) => match never {},
+    }
+}
+
 /// Starts to follow the views that are new.
 pub(crate) fn follow_new(server: &Arc<Server>) {
+    cut_log::update_writers(server);
     let metastore = server.metastore();
     let views = metastore.engine.catalog.sources.keys();
     for view in views.filter_map(|name| RunningView::find(server, name)) {
@@ -197,10 +216,13 @@ async fn follow(server: &Server, view: &RunningView) {
         CatchUp::Pending(ScanProgress { read: 0, total: 0 })
     });
     let catch_up = async {
-        if !has_caught_up {
+        if has_caught_up {
+            view.steps().inspect(|steps| steps.set_replacing(false));
+        } else {
             with_retries(view, || catch_up::wait(server, view)).await;
             let delete_leftovers = || view.query.delete_leftovers(&server.admin, &server.producer);
             with_retries(view, delete_leftovers).await;
+            with_retries(view, || catch_up::complete_replacement(server, view)).await;
             state.catch_up.send_replace(CatchUp::Done);
             with_retries(view, || progress::store(server, view, Note::CaughtUp)).await;
         }

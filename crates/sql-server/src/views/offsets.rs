@@ -1,10 +1,12 @@
 //! Compares the offsets that a query has committed with those of its input topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, Error, TopicPartition};
+use ottla_sql::cuts::Frontier;
 use ottla_sql::engine::PersistentQuery;
 
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
@@ -45,8 +47,11 @@ pub(crate) async fn high_watermarks(
 }
 
 /// Lowers `ends` to the high watermarks, because a recreated topic may never reach its old end.
-pub(super) async fn reachable(admin: &Admin, ends: &Offsets) -> Result<Offsets, Error> {
-    let mut current = high_watermarks(admin, &Vec::from_iter(ends.keys().cloned())).await?;
+pub(crate) async fn reachable(admin: &Admin, ends: &Offsets) -> Result<Offsets, Error> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(ends.keys().map(|key| &*key.topic)));
+    let mut existing = partitions(admin, &topics).await?;
+    existing.retain(|partition| ends.contains_key(partition));
+    let mut current = high_watermarks(admin, &existing).await?;
     for (partition, end) in &mut current {
         *end = ends[partition].min(*end);
     }
@@ -88,6 +93,26 @@ pub(super) fn distance(positions: &Offsets, ends: &Offsets) -> i64 {
     ends.iter().map(remaining).sum()
 }
 
+/// Lists the partitions of a frontier.
+pub(crate) fn from_frontier(frontier: &Frontier) -> Offsets {
+    let topics = frontier.iter().flat_map(|(topic, offsets)| {
+        offsets
+            .iter()
+            .map(|(index, offset)| (TopicPartition::new(Arc::clone(topic), index), offset))
+    });
+    topics.collect()
+}
+
+/// Returns the number of offsets that a frontier lacks, in the topics that it has.
+pub(super) fn shortfall(frontier: &Frontier, ends: &Offsets) -> i64 {
+    let remaining = |(key, end): (&TopicPartition, &i64)| {
+        frontier
+            .get(&key.topic)
+            .map_or(0, |offsets| end.saturating_sub(offsets.get(key.partition)).max(0))
+    };
+    ends.iter().map(remaining).fold(0, i64::saturating_add)
+}
+
 pub(super) fn repartition_topics(query: &PersistentQuery) -> Vec<String> {
     // A query whose topics cannot be listed does not start either.
     let subtopologies = query.topology.topics(&query.config).unwrap_or_default();
@@ -96,13 +121,12 @@ pub(super) fn repartition_topics(query: &PersistentQuery) -> Vec<String> {
 }
 
 /// Returns the number of offsets that a query has not processed, in its sources and in its
-/// repartition topics.
+/// repartition topics. They include those that an open transaction holds back.
 pub(crate) async fn lag(admin: &Admin, query: &PersistentQuery) -> Result<i64, Error> {
     let sources = partitions(admin, &query.source_topics).await?;
     let shuffles = partitions(admin, &repartition_topics(query)).await?;
     // In this order, a record that moves from one topic to the next is not missed.
-    let positions = positions(admin, query, &[&sources[..], &shuffles].concat()).await?;
-    let (source_ends, shuffle_ends) =
-        tokio::try_join!(stable_ends(admin, &sources), high_watermarks(admin, &shuffles))?;
-    Ok(distance(&positions, &source_ends) + distance(&positions, &shuffle_ends))
+    let inputs = [sources, shuffles].concat();
+    let positions = positions(admin, query, &inputs).await?;
+    Ok(distance(&positions, &high_watermarks(admin, &inputs).await?))
 }

@@ -21,7 +21,7 @@ const TASK_IDLE: &str = "max.task.idle.ms";
 /// The Streams setting that preserves timestamp order across repartition topics.
 const KEEP_ORDER: &str = "ottla.repartition.keep.order";
 /// The Streams setting that extends [`KEEP_ORDER`] to all tasks.
-const SINGLE_THREAD: &str = "ottla.assignment.single.thread";
+pub(super) const SINGLE_THREAD: &str = "ottla.assignment.single.thread";
 
 /// Under exactly-once, every result and every repartitioned record waits for a commit.
 const EXACTLY_ONCE_COMMIT_INTERVAL_MS: i64 = 100;

@@ -3,6 +3,7 @@
 use ottla_streams_core::StreamsConfig;
 
 use super::Engine;
+use super::choices::SINGLE_THREAD;
 use crate::environment::{DefaultTime, QueryEnvironment, ResetPolicies};
 use crate::error::{Result, refuse};
 use crate::limits::{ProducerLimits, QueryLimits};
@@ -13,6 +14,9 @@ pub(super) const VIEW_SETTINGS: [(&str, &str); 3] = [
     ("isolation.level", "read_committed"),
     ("processing.guarantee", "exactly_once_v2"),
 ];
+/// The settings that put all tasks of a view into one thread.
+const STEP_SETTINGS: [(&str, &str); 3] =
+    [("num.stream.threads", "1"), ("group.protocol", "classic"), (SINGLE_THREAD, "true")];
 /// The defaults that differ for a materialized view. A transaction may last as long as a broker's
 /// failover, each commit waits for the producer, and a new source partition is read promptly.
 const VIEW_DEFAULTS: [(&str, &str); 3] = [
@@ -92,4 +96,11 @@ pub(super) fn configure_view(config: &mut StreamsConfig, environment: &mut Query
         }
     }
     environment.resets = ResetPolicies::EARLIEST;
+}
+
+/// Lets the tasks of a view advance together.
+pub(super) fn configure_steps(config: &mut StreamsConfig) {
+    for (key, value) in STEP_SETTINGS {
+        config.set(key, value);
+    }
 }

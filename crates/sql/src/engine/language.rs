@@ -25,8 +25,11 @@ pub enum SelectPlan {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ViewStores {
     Complete,
-    /// A view has not caught up, so the query must wait for it, and read its topic.
-    CatchingUp,
+    /// Complete, and on another server, which can also scan them in a consistent state.
+    Remote,
+    /// A view has not caught up, or its state cannot be read. The query must wait for it, and may have
+    /// to read its topic.
+    Unavailable,
 }
 
 /// Returns the language that the settings request.

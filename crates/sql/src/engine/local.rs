@@ -9,11 +9,14 @@ use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::Confirmation;
 
+use super::stored_scan::StoredScans;
 use super::{Engine, InputTopic, QueryChoices, RowOutput};
 use crate::batch::{Batch, ROWS_MAX};
 use crate::error::Result;
 use crate::executor::collect::Collector;
-use crate::executor::{LocalQuery, PhysicalPlan, ScanRange, check_supervisor, query_budget};
+use crate::executor::{
+    LocalQuery, PhysicalPlan, ScanRange, StoredRow, check_supervisor, query_budget,
+};
 use crate::expression::Supervisor;
 use crate::parser::syntax::SourceKind;
 use crate::standard::{Operation, Plan, QueryForm, QueryMode};
@@ -40,6 +43,8 @@ pub struct StandardClientQuery {
     /// Whether the query is a subscription that should get no [`tick`](Self::tick) before it has
     /// read the existing records. Its first rows are then the current rows.
     pub starts_with_snapshot: bool,
+    /// The topics of views whose state can replace their records.
+    stored: BTreeMap<String, StoredScans>,
     local: LocalQuery,
     collector: Collector,
 }
@@ -70,6 +75,7 @@ impl Engine {
             explanation: PhysicalPlan::new(plan, 1, &self.settings)?.to_string(),
             starts_with_snapshot: plan.form == QueryForm::Relational
                 && !plan.nodes.iter().any(|node| matches!(node.operation, Operation::Lookup(..))),
+            stored: self.stored_scans(plan),
             collector: Collector::new(plan, budget.reserve()),
             local,
         })
@@ -140,6 +146,26 @@ impl StandardClientQuery {
             left -= chunk.len();
             let backlog = backlog.map(|backlog| backlog + left as i64);
             self.step(output, |local, collect| local.process(chunk, backlog, now, collect))?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if [`load`](Self::load) can replace the records of a view's topic.
+    pub fn can_load(&self, topic: &str) -> bool {
+        self.stored.contains_key(topic)
+    }
+
+    /// Processes rows from the state of the view that has this topic.
+    pub fn load(
+        &mut self,
+        topic: &str,
+        rows: &[StoredRow],
+        output: &mut RowOutput<'_>,
+    ) -> RunResult<()> {
+        for chunk in rows.chunks(ROWS_MAX) {
+            for (index, batch) in self.stored[topic].batches(chunk)?.into_iter().enumerate() {
+                self.step(output, |local, collect| local.load(topic, index, batch, collect))?;
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use twox_hash::XxHash3_64;
 
-use super::environment::configure_view;
+use super::environment::{configure_steps, configure_view};
 use super::explain::STANDARD_HEADING;
 use super::views::QUERY_PREFIX;
 use super::views::notices::lasting_state;
@@ -13,7 +13,7 @@ use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
-use crate::executor::{FAILURE_TOPIC_SUFFIX, PhysicalPlan, with_expiry};
+use crate::executor::{FAILURE_TOPIC_SUFFIX, PhysicalPlan, SteppedView, with_expiry};
 use crate::parser::syntax::{Query, SourceKind};
 use crate::parser::without_needless_quotes;
 use crate::rules::Rules;
@@ -49,10 +49,14 @@ impl Engine {
         plan: Plan,
     ) -> Result<StandardQuery> {
         self.check_standard_settings()?;
+        // One thread runs all tasks of such a view, so more of them would only exchange rows.
+        let is_stepped =
+            self.cuts.is_some() && PhysicalPlan::new(&plan, 1, &self.settings)?.can_step();
         let tasks = self
             .earlier_topics(id, HASH_MARKER)
             .find(|(topic, _)| !topic.ends_with(FAILURE_TOPIC_SUFFIX))
             .map(|(_, partitions)| partitions)
+            .or(is_stepped.then_some(1))
             .or_else(|| plan.sources().map(|source| self.partition_count(source)).max());
         let mut new = self.lay_out(id, plan, tasks.unwrap_or(1))?;
         if self.is_headless
@@ -145,8 +149,13 @@ impl Engine {
         physical.apply_defaults(&mut config);
         let failure_topic =
             plan.fails_rows.then(|| format!("{application_id}{FAILURE_TOPIC_SUFFIX}"));
-        let (topology, monitor) =
-            physical.topology(&environment, result, failure_topic).map_err(to_error)?;
+        let stepped =
+            self.stepped_view(&plan, sink, &application_id).filter(|_| physical.can_step());
+        if stepped.is_some() {
+            configure_steps(&mut config);
+        }
+        let built = physical.topology(&environment, result, failure_topic, stepped.as_ref());
+        let (topology, monitor) = built.map_err(to_error)?;
         environment.install_gates(&topology, &mut config).map_err(to_error)?;
         let materialization = match sink.kind {
             SourceKind::Table => Some(Materialization::for_standard(
@@ -156,15 +165,7 @@ impl Engine {
             )?),
             SourceKind::Stream => None,
         };
-        let columns = column_list(&sink.columns);
-        let explanation = if sink.view.is_some() {
-            let state =
-                lasting_state(&plan).map(|state| format!("\n{state}\n")).unwrap_or_default();
-            let query = without_needless_quotes(format!("{query:#}"));
-            format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}{state}")
-        } else {
-            format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}")
-        };
+        let explanation = explanation(query, &plan, &physical, sink);
         let running = RunningQuery {
             application_id,
             reads: query.sources().map(str::to_owned).collect(),
@@ -194,6 +195,33 @@ impl Engine {
             has_aggregate,
         })
     }
+
+    fn stepped_view(
+        &self,
+        plan: &Plan,
+        sink: &Source,
+        application_id: &str,
+    ) -> Option<SteppedView> {
+        let result = plan.result();
+        let key = result.key.clone().filter(|_| sink.kind == SourceKind::Table);
+        Some(SteppedView {
+            cuts: self.cuts.clone().filter(|_| sink.view.is_some())?,
+            writer: application_id.into(),
+            topic: sink.format.topic[..].into(),
+            key_columns: key.iter().flatten().map(|index| result.columns[*index].clone()).collect(),
+            key,
+        })
+    }
+}
+
+fn explanation(query: &Query, plan: &Plan, physical: &PhysicalPlan, sink: &Source) -> String {
+    let columns = column_list(&sink.columns);
+    if sink.view.is_none() {
+        return format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}");
+    }
+    let state = lasting_state(plan).map(|state| format!("\n{state}\n")).unwrap_or_default();
+    let query = without_needless_quotes(format!("{query:#}"));
+    format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}{state}")
 }
 
 /// Returns the names of the columns that a plan reads from each materialized view.

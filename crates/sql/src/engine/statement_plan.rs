@@ -112,7 +112,8 @@ pub struct Leftovers {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StandardLayout {
-    /// Number of stateful tasks: the sources' highest partition count when the query was created.
+    /// Number of stateful tasks: one for a view that advances in steps, and otherwise the sources'
+    /// highest partition count when the query was created.
     pub tasks: i32,
     /// The 64-bit XXH3 hash of the physical plan's state layout in hexadecimal, or `None` if the
     /// query has no state. A release that computes a different hash must not run the query.

@@ -105,7 +105,8 @@ impl Engine {
         })
     }
 
-    /// Runs a one-time plan on a store, if that can answer it. A view's store serves only lookups.
+    /// Runs a one-time plan on a store, if that can answer it. A view's store serves a scan in this way
+    /// only if another server has it, because batches are faster.
     pub(super) fn read_from_store(
         &self,
         query: &Query,
@@ -120,20 +121,20 @@ impl Engine {
         let filter = query.filter.as_ref();
         pull.keys =
             filter.and_then(|filter| self.lookup_keys(source, filter, Language::Postgresql));
-        let is_lookup = pull.keys.is_some() && views == ViewStores::Complete;
         let is_stored = match &source.view {
-            Some(view) => is_lookup && view.key == ViewKey::Columns && self.view_stores(scan),
+            Some(view) => {
+                let is_selected = |key: &Column| source.value().any(|one| one.name == key.name);
+                pull.keys
+                    .take_if(|_| view.key != ViewKey::Columns || !source.key().all(is_selected));
+                let is_lookup = pull.keys.is_some() && views == ViewStores::Complete;
+                (is_lookup || views == ViewStores::Remote) && self.state_has_rows_of(scan)
+            }
             None => source.is_read_only || !reads_pseudocolumn(scan, &["ROWTIME"]),
         };
         if !is_stored {
             return None;
         }
-        let planner = self.finite_planner(Language::Postgresql);
-        let stored = source.row_columns();
-        let compiler = planner.compiler(&stored);
-        let scanned = scan.columns.iter().zip(&first.columns);
-        let scanned = scanned.map(|(index, (_, kind))| compiler.retype_column(*index, kind, false));
-        pull.steps.push(RowStep::Project(scanned.collect()));
+        pull.steps.push(RowStep::Project(self.stored_values(first, scan)));
         for node in rest {
             pull.steps.push(match &node.operation {
                 Operation::Filter(condition) => RowStep::Filter(condition.typed.clone()),
@@ -150,12 +151,10 @@ impl Engine {
         Some(pull)
     }
 
-    /// Returns true if a view's store has the same rows for a scan as its topic, under keys that a
-    /// condition can name.
-    fn view_stores(&self, scan: &Scan) -> bool {
+    /// Returns true if a view's store has the same rows for a scan as its topic.
+    pub(super) fn state_has_rows_of(&self, scan: &Scan) -> bool {
         let view = &scan.source;
-        view.key().all(|key| view.value().any(|column| column.name == key.name))
-            && !reads_pseudocolumn(scan, &[])
+        !reads_pseudocolumn(scan, &[])
             // The store keeps the rows that the topic's retention has removed.
             && !self.declared_retention_ms.contains_key(&view.name)
     }

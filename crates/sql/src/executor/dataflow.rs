@@ -137,15 +137,16 @@ impl Dataflow {
         self.visit_steps(true, host)
     }
 
-    /// Flushes the operators, and writes their changes to the state.
-    pub fn save(&mut self, host: &mut dyn Host) -> Result<()> {
-        self.flush(host)?;
+    /// Flushes the operators, and writes their changes to the state. Returns true if one of them has
+    /// more to do.
+    pub fn save(&mut self, host: &mut dyn Host) -> Result<bool> {
+        let has_more = self.flush(host)?;
         for id in 0..self.operators.len() {
             if let (Some(operator), mut context) = self.step(id, host) {
                 operator.save(&mut context)?;
             }
         }
-        Ok(())
+        Ok(has_more)
     }
 
     /// Saves and empties the operators' caches.

@@ -180,6 +180,27 @@ impl LocalQuery {
         self.storage.check_failures(false)
     }
 
+    /// Passes rows of a table to a one-time query, in place of the records of its topic. `index` counts
+    /// the plan's scans of that topic.
+    pub fn load(
+        &mut self,
+        topic: &str,
+        index: usize,
+        rows: Batch,
+        output: Output<'_>,
+    ) -> Result<()> {
+        let (scan, _) = self.plan.scans(topic).nth(index).expect("the query has the scan");
+        let [(latest, _)] = self.plan.steps[scan].readers[..] else {
+            unreachable!("one step finds the latest rows among a table's records")
+        };
+        reserve_values(rows.memory_bytes())
+            .map_err(|error| Error::new(ErrorKind::Streams, error))?;
+        let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
+        self.dataflow.push(latest, rows, i64::MIN, &mut host)?;
+        self.dataflow.check_limits(&host)?;
+        self.storage.check_failures(false)
+    }
+
     /// Emits everything that a push query can emit, given each partition's backlog. Returns true if
     /// it has more to do without new records.
     pub fn tick(

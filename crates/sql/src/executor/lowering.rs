@@ -96,7 +96,7 @@ impl<'a> LoweredQuery<'a> {
         let sink = stream_sink(self.sink, encoder.with_inherited_nulls(self.inherited_nulls));
         let physical = PhysicalPlan::new(&self.plan, 1, settings)?;
         PhysicalPlan { limits_rows: false, ..physical }
-            .topology(environment, sink, None)
+            .topology(environment, sink, None, None)
             .map(|(topology, _)| topology)
             .map_err(to_error)
     }

@@ -33,10 +33,12 @@ mod source;
 mod stage;
 mod state;
 mod status;
+mod steps;
 #[cfg(test)]
 mod testing;
 mod topic_input;
 mod topology;
+mod view_rows;
 mod watermarks;
 mod window_expiry;
 
@@ -52,7 +54,10 @@ pub(crate) use physical::PhysicalPlan;
 pub use scan_range::ScanRange;
 pub use shuffle::barrier;
 pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus};
+pub(crate) use steps::SteppedView;
+pub use steps::Steps;
 pub(crate) use topology::{ResultSink, ResultWriter};
+pub use view_rows::{StoredRow, ViewRows};
 pub(crate) use window_expiry::with_expiry;
 
 use crate::error::{Error, Result};

@@ -351,8 +351,8 @@ impl Serde for EncodedRowSerde {
 }
 
 /// Like [`EncodedRowSerde`], but also writes the [`RowValue`] that a pull query looks up.
-struct KeySerde {
-    columns: Columns,
+pub(super) struct KeySerde {
+    pub columns: Columns,
 }
 
 impl Serde for KeySerde {

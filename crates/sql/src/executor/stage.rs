@@ -13,6 +13,7 @@ use super::failure_log::FailureLog;
 use super::operator::State;
 use super::shuffle::{Inbox, Outbox};
 use super::status::{Holder, StatusTracker};
+use super::steps::HeldChanges;
 use super::topic_input::{TopicInput, report_row};
 use super::topology::ResultWriter;
 use crate::batch::Batch;
@@ -37,6 +38,8 @@ pub(super) struct StageOutput {
     pub outbox: Outbox,
     /// The result's writer and the index of its output, if this stage produces the result.
     pub result: Option<(Box<dyn ResultWriter>, usize)>,
+    /// Set if the result's changes wait for the end of a step.
+    pub held: Option<HeldChanges>,
     pub reporting: Option<(String, ErrorReporter)>,
     /// Set if the query's rows can fail.
     pub failures: Option<FailureLog>,
@@ -106,17 +109,6 @@ impl StageProcessor {
         self.early_commit_at = is_possible.then_some(now + SILENCE_MS);
     }
 
-    /// Empties the operators' caches if they are full, and sends the buffered rows.
-    fn end_turn(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
-        if self.dataflow.memory_bytes() > context.cache_bytes() {
-            self.dataflow.evict(&mut self.output.host(&[], context))?;
-        }
-        if self.output.failures.as_ref().is_some_and(FailureLog::is_full) {
-            context.request_commit();
-        }
-        self.output.outbox.drain(context)
-    }
-
     /// Returns true if a commit would let other tasks or the result's readers see rows sooner.
     fn gains_from_commit(&self, context: &BatchContext<'_>) -> bool {
         match self.input {
@@ -128,21 +120,7 @@ impl StageProcessor {
 
 impl BatchProcessor for StageProcessor {
     fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
-        if let Some(failures) = &mut self.output.failures {
-            failures.restore(context)?;
-        }
-        match &mut self.input {
-            StageInput::Topic(topic) => {
-                topic.add_partition(context.partition(), context.partition_time(0));
-                topic.trusts_confirmations = true;
-            }
-            StageInput::Shuffles(inbox) => {
-                inbox.request_heartbeats(context);
-                let has_rows = inbox.owns_empty_key(context.partition());
-                self.dataflow.start(has_rows, &mut self.output.host(&[], context))?;
-                self.output.outbox.drain(context)?;
-            }
-        }
+        self.input.init(&mut self.dataflow, &mut self.output, context)?;
         self.refresh_status(context)
     }
 
@@ -174,7 +152,7 @@ impl BatchProcessor for StageProcessor {
                 if received.has_rows {
                     self.postpone_commit(received.has_backlog, now);
                 }
-                if let Some(pacer) = self.pacer.as_mut().filter(|_| received.has_barrier) {
+                if let Some(pacer) = self.pacer.as_mut().filter(|_| !received.barriers.is_empty()) {
                     pacer.on_barrier();
                 }
                 received.records
@@ -183,7 +161,7 @@ impl BatchProcessor for StageProcessor {
         if let Some(failures) = &mut self.output.failures {
             failures.on_consumed(input, &records[..consumed]);
         }
-        self.end_turn(context)?;
+        self.output.end_batch(&mut self.dataflow, context)?;
         Ok(consumed)
     }
 
@@ -204,7 +182,7 @@ impl BatchProcessor for StageProcessor {
         } else {
             self.dataflow.advance(&mut host)?
         };
-        self.end_turn(context)?;
+        self.output.end_batch(&mut self.dataflow, context)?;
         self.output.outbox.send_heartbeats(&self.dataflow, context)?;
         self.awaits_completeness = self.output.outbox.owes_completeness(now)
             || matches!(&self.input, StageInput::Topic(topic) if topic.has_unconfirmed_idleness());
@@ -268,8 +246,62 @@ impl BatchProcessor for StageProcessor {
     }
 }
 
+impl StageInput {
+    /// Prepares a task whose stores have been restored.
+    pub fn init(
+        &mut self,
+        dataflow: &mut Dataflow,
+        output: &mut StageOutput,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        if let Some(failures) = &mut output.failures {
+            failures.restore(context)?;
+        }
+        match self {
+            Self::Topic(topic) => {
+                topic.add_partition(context.partition(), context.partition_time(0));
+                topic.trusts_confirmations = true;
+                Ok(())
+            }
+            Self::Shuffles(inbox) => {
+                inbox.request_heartbeats(context);
+                let has_rows = inbox.owns_empty_key(context.partition());
+                dataflow.start(has_rows, &mut output.host(&[], context))?;
+                output.outbox.drain(context)
+            }
+        }
+    }
+}
+
 impl StageOutput {
-    fn host<'a, 'c>(
+    /// Empties the operators' caches if they are full, and sends the buffered rows.
+    pub fn end_batch(
+        &mut self,
+        dataflow: &mut Dataflow,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        if dataflow.memory_bytes() > context.cache_bytes() {
+            dataflow.evict(&mut self.host(&[], context))?;
+        }
+        if self.failures.as_ref().is_some_and(FailureLog::is_full) {
+            context.request_commit();
+        }
+        self.outbox.drain(context)
+    }
+
+    /// Writes rows of the result. Their origins refer to `records`.
+    pub fn write(
+        &mut self,
+        batch: &Batch,
+        records: &[InputRecord],
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        self.has_uncommitted = true;
+        let (writer, output) = self.result.as_mut().expect("this stage has the result");
+        writer.write(batch, records, *output, self.failures.as_mut(), context)
+    }
+
+    pub fn host<'a, 'c>(
         &'a mut self,
         records: &'a [InputRecord],
         context: &'a mut BatchContext<'c>,
@@ -278,7 +310,7 @@ impl StageOutput {
     }
 }
 
-struct TaskHost<'a, 'c> {
+pub(super) struct TaskHost<'a, 'c> {
     output: &'a mut StageOutput,
     /// The source records that are being processed.
     records: &'a [InputRecord],
@@ -296,9 +328,11 @@ impl Host for TaskHost<'_, '_> {
     }
 
     fn output(&mut self, batch: Batch) -> Result<()> {
-        self.output.has_uncommitted = true;
-        let (writer, output) = self.output.result.as_mut().expect("this stage has the result");
-        writer.write(&batch, self.records, *output, self.output.failures.as_mut(), self.context)
+        match &mut self.output.held {
+            Some(held) => held.add(&batch),
+            None => self.output.write(&batch, self.records, self.context)?,
+        }
+        Ok(())
     }
 
     fn fail(&mut self, failure: Failure<'_>) {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use ottla_streams_core::Result;
 
+use super::Steps;
 use super::operator::State;
 use super::progress::Progress;
 use super::state::Counter;
@@ -32,6 +33,8 @@ pub struct QueryMonitor {
     /// The compacted topic in which the tasks count their failed rows, if rows can fail. Whoever runs
     /// the query must create it.
     pub failure_topic: Option<String>,
+    /// Set for a view that advances from cut to cut.
+    pub steps: Option<Steps>,
     tasks: Arc<Mutex<BTreeMap<i32, Weak<TaskStatus>>>>,
 }
 

@@ -14,9 +14,11 @@ use super::physical::{PhysicalPlan, Stage};
 use super::shuffle::{Demand, Inbox, Outbox};
 use super::stage::{CommitPacer, StageInput, StageOutput, StageProcessor};
 use super::status::{QueryMonitor, StatusTracker};
+use super::steps::{HeldChanges, SteppedStage, SteppedView, Stepper, Steps};
 use super::topic_input::TopicInput;
 use crate::batch::Batch;
 use crate::environment::QueryEnvironment;
+use crate::parser::syntax::SourceKind;
 use crate::standard::plan::QueryForm;
 
 /// The store that all of a query's operators share.
@@ -63,12 +65,19 @@ impl PhysicalPlan {
         }
     }
 
+    /// Returns true if a view with this plan can stop at any offsets. A plan that waits for the
+    /// progress of its sources needs records beyond them.
+    pub fn can_step(&self) -> bool {
+        self.form == QueryForm::Relational && !self.steps.iter().any(|step| step.needs_progress)
+    }
+
     /// Returns the topology, and the monitor to which its tasks report.
     pub fn topology(
         &self,
         environment: &QueryEnvironment,
         sink: ResultSink,
         failure_topic: Option<String>,
+        view: Option<&SteppedView>,
     ) -> Result<(Topology, QueryMonitor)> {
         let has_state = self.steps.iter().any(|step| step.state.is_some());
         let task_count = if has_state { self.partitions } else { 0 };
@@ -76,8 +85,10 @@ impl PhysicalPlan {
         monitor.shuffle_depth = self.shuffle_depth();
         assert_eq!(failure_topic.is_some(), self.fails_rows, "failed rows are counted in a topic");
         monitor.failure_topic = failure_topic;
+        monitor.steps = view.map(|view| Steps::new(self.stepper(view)));
         let plan = Arc::new(self.clone());
         let demand = Arc::new(Demand::default());
+        let held_key = view.and_then(|view| view.key.clone());
         let mut topology = Topology::new();
         let repartition_topics: BTreeSet<_> =
             (0..self.shuffles.len()).map(|shuffle| self.repartition_topic(shuffle)).collect();
@@ -90,7 +101,7 @@ impl PhysicalPlan {
             let new_input = move || StageInput::Topic(input.clone());
             let source = Stage::Source(index);
             let mut stage =
-                batch_stage(&plan, source, new_input, environment, &sink, &monitor, &demand);
+                batch_stage(&plan, source, new_input, environment, &sink, &monitor, &demand, None);
             stage.inputs.push((topic.clone(), Some(reset)));
             topology.add_batch_stage(stage)?;
         }
@@ -101,8 +112,17 @@ impl PhysicalPlan {
                 let inbox = Inbox::new(Arc::clone(&shared_plan), Arc::clone(&shared_demand));
                 StageInput::Shuffles(inbox)
             };
-            let mut stage =
-                batch_stage(&plan, Stage::Main, new_input, environment, &sink, &monitor, &demand);
+            let main = Stage::Main;
+            let mut stage = batch_stage(
+                &plan,
+                main,
+                new_input,
+                environment,
+                &sink,
+                &monitor,
+                &demand,
+                held_key,
+            );
             stage.inputs.extend(repartition_topics.into_iter().map(|topic| (topic, None)));
             if has_state {
                 stage.state = Some(STATE_STORE.to_owned());
@@ -113,6 +133,16 @@ impl PhysicalPlan {
         Ok((topology, monitor))
     }
 
+    fn stepper(&self, view: &SteppedView) -> Stepper {
+        assert!(self.can_step());
+        let input = |topic: &String| {
+            let is_table = self.scans(topic).any(|(_, scan)| scan.source.kind == SourceKind::Table);
+            (topic[..].into(), is_table)
+        };
+        let main_count = if self.shuffles.is_empty() { 0 } else { self.partitions as usize };
+        Stepper::new(view, self.topics.iter().map(input).collect(), main_count, false) // CLOCK
+    }
+
     fn repartition_topic(&self, shuffle: usize) -> String {
         match self.shuffles[shuffle].waits_for {
             Some(_) => format!("Lookup-{shuffle}-repartition"),
@@ -121,7 +151,8 @@ impl PhysicalPlan {
     }
 }
 
-/// Returns a stage with its outputs and its processor, but without inputs and stores.
+/// Returns a stage with its outputs and its processor, but without inputs and stores. With a
+/// `held_key`, the changes of the result wait for the end of a step.
 fn batch_stage(
     plan: &Arc<PhysicalPlan>,
     stage: Stage,
@@ -130,6 +161,7 @@ fn batch_stage(
     sink: &ResultSink,
     monitor: &QueryMonitor,
     demand: &Arc<Demand>,
+    held_key: Option<Vec<usize>>,
 ) -> BatchStage {
     let mut outputs: Vec<String> = Vec::new();
     let mut add_output = |topic: String| {
@@ -156,6 +188,8 @@ fn batch_stage(
     let demand = Arc::clone(demand);
     let new_writer = Arc::clone(&sink.writer);
     let reporting = environment.reporting.clone();
+    let steps = monitor.steps.clone();
+    let result_columns = plan.steps.last().expect("a plan has an output").columns.clone();
     let monitor = (stage == Stage::Main && monitor.uses_watermark).then(|| monitor.clone());
     let supplier = move || -> Box<dyn BatchProcessor> {
         let output = StageOutput {
@@ -164,7 +198,9 @@ fn batch_stage(
                 stage,
                 shuffle_outputs.clone(),
                 Arc::clone(&demand),
+                steps.clone(),
             ),
+            held: held_key.clone().map(|key| HeldChanges::new(result_columns.clone(), key)),
             result: result_output.map(|output| (new_writer(), output)),
             reporting: reporting.clone(),
             failures: failure_output.map(|output| {
@@ -174,6 +210,15 @@ fn batch_stage(
             late_rows: 0,
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), stage);
+        if let Some(steps) = &steps {
+            return Box::new(SteppedStage::new(
+                steps.clone(),
+                stage,
+                new_input(),
+                dataflow,
+                output,
+            ));
+        }
         let status = monitor.clone().map(StatusTracker::new);
         let pacer = (plan.form != QueryForm::Ksqldb).then(|| CommitPacer::new(Arc::clone(&demand)));
         Box::new(StageProcessor::new(new_input(), dataflow, output, status, pacer))

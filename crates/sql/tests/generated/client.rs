@@ -56,7 +56,7 @@ fn scan(
             let index = rng.below(unread.len() as u64) as usize;
             let (partition, position) = &mut unread[index];
             let (records, lag) = topics.fetch(partition, position, rng.pick(&[1, 5, usize::MAX]));
-            query.process(records, Some(lag), START_MS, &mut output)?;
+            query.process(&records, Some(lag), START_MS, &mut output)?;
             if lag == 0 {
                 unread.swap_remove(index);
             }
@@ -86,7 +86,7 @@ pub fn check_subscription(deployment: &Deployment<'_>) -> Outcome<()> {
             for (partition, position) in &mut positions {
                 if !query.is_blocked(&partition.0) {
                     let (records, lag) = topics.fetch(partition, position, rng.pick(limits));
-                    query.process(records, Some(lag), now, &mut output)?;
+                    query.process(&records, Some(lag), now, &mut output)?;
                 }
             }
             let backlog = |topic: &str, index: i32| {
@@ -134,7 +134,7 @@ fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuer
 fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
     // Without stores, every query reads its topics.
     let select = parse_select(engine, text)?;
-    let plan = engine.plan_select(&select, Language::Postgresql, ViewStores::CatchingUp)?;
+    let plan = engine.plan_select(&select, Language::Postgresql, ViewStores::Unavailable)?;
     let SelectPlan::Batch(plan) = plan else { return Err("the query reads no topics".into()) };
     let mut query = engine.batch_query(&plan)?;
     let mut positions = Positions::new();

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sim_support::SimRng;
 use ottla_sql::catalog::{Source, ViewKey};
+use ottla_sql::cuts::Cuts;
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::PersistentQuery;
 use ottla_sql::formats::codec::{CodecRef, Layout, codec};
@@ -50,11 +51,13 @@ impl<'c> Deployment<'c> {
         }
         let (sender, log) = mpsc::channel();
         engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
-        let outcome = engine.execute(&engine.parse(&case.view_statement())?[0])?;
-        let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
+        engine.cuts = Some(Cuts::new(|| {}));
+        let is_stored = case.seed.is_multiple_of(2);
+        let query = create_view(&mut engine, &case.view_statement(), is_stored)?
+            .ok_or("no query started")?;
         engine.check_partitions(&query)?;
         let input = serialize(&engine, &case.query.sources, &case.records, Schema::Declared)?;
-        let deployment = Self { case, engine, query: *query, input, log };
+        let deployment = Self { case, engine, query, input, log };
         deployment.check_columns()?;
         Ok(deployment)
     }
@@ -165,6 +168,26 @@ pub fn new_engine(sources: &[generator::Source]) -> Outcome<Engine> {
         engine.execute(&engine.parse(&source.create_statement())?[0])?;
     }
     Ok(engine)
+}
+
+/// Executes `CREATE VIEW`, and returns the query of a materialized view. A view that `is_stored` was
+/// planned without cuts, and so has a stateful task for each source partition.
+pub fn create_view(
+    engine: &mut Engine,
+    text: &str,
+    is_stored: bool,
+) -> Outcome<Option<PersistentQuery>> {
+    let parsed = engine.parse(text)?.remove(0);
+    let outcome = if is_stored {
+        let mut planner = engine.clone();
+        planner.cuts = None;
+        let plan = planner.plan(&parsed).map_err(|failure| failure.error)?;
+        let executed = engine.execute_plan(&parsed, &plan)?;
+        executed.error.map_or(Ok(executed.outcome), Err)?
+    } else {
+        engine.execute(&parsed)?
+    };
+    Ok(if let StatementOutcome::Query(query) = outcome { Some(*query) } else { None })
 }
 
 /// The schema with which a producer writes values.

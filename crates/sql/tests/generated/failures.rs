@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use ottla_sim_support::{SeedGuard, SimRng, seeds};
+use ottla_sql::Engine;
+use ottla_sql::cuts::Cuts;
 use ottla_sql::engine::{ResultRow, SelectPlan, StandardClientQuery, ViewStores};
 use ottla_sql::executor::{FailedRows, statement_error};
 use ottla_sql::json::Json;
 use ottla_sql::row_error::ON_ERROR_SETTING;
 use ottla_sql::rules::Language;
-use ottla_sql::{Engine, StatementOutcome};
 
 use crate::client::parse_select;
-use crate::deployment::{Message, Outcome, new_engine};
+use crate::deployment::{Message, Outcome, create_view, new_engine};
 use crate::simulation::{START_MS, Simulation};
 use crate::topics::Topics;
 use crate::worker::Crashes;
@@ -103,7 +104,7 @@ fn random_change(rng: &SimRng, model: &mut Model) -> Message {
 
 fn start(engine: &Engine, text: &str) -> Outcome<StandardClientQuery> {
     let query = parse_select(engine, &format!("{text};"))?;
-    let plan = engine.plan_select(&query, Language::Postgresql, ViewStores::CatchingUp)?;
+    let plan = engine.plan_select(&query, Language::Postgresql, ViewStores::Unavailable)?;
     let SelectPlan::Batch(plan) = plan else { return Err("the query reads no topics".into()) };
     let mut query = engine.batch_query(&plan)?;
     for topic in query.topics.clone() {
@@ -146,9 +147,10 @@ fn current_values(topics: &Topics, topic: &str) -> Vec<bytes::Bytes> {
 
 fn check(seed: u64, (text, failed_rows): Case) -> Outcome<()> {
     let mut engine = engine()?;
+    engine.cuts = Some(Cuts::new(|| {}));
     let statement = format!("CREATE MATERIALIZED VIEW result AS {text};");
-    let outcome = engine.execute(&engine.parse(&statement)?[0])?;
-    let StatementOutcome::Query(view) = outcome else { return Err("no query started".into()) };
+    let view =
+        create_view(&mut engine, &statement, seed.is_multiple_of(2))?.ok_or("no query started")?;
     let failure_topic = view.monitor.failure_topic.clone().ok_or("no failure topic")?;
     let mut skipping = engine.clone();
     skipping.settings.insert(ON_ERROR_SETTING.to_owned(), "skip".to_owned());

@@ -5,14 +5,17 @@
 //! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
 mod client;
+mod cut_log;
 mod deployment;
 mod failures;
 mod materialized;
 mod pipelines;
 mod recursion;
 mod simulation;
+mod states;
 mod stores;
 mod topics;
+mod transfers;
 mod worker;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -63,7 +63,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
 }
 
 fn check_state_has_expired(simulation: &Simulation) -> Outcome<()> {
-    for worker in &simulation.workers {
+    for worker in simulation.workers.iter().flat_map(|worker| &worker.tasks) {
         let mut entries = worker.state(&simulation.cluster.topics);
         entries.retain(|(key, value)| {
             key.len() > COUNTER_KEY_BYTES || value.len() > COUNTER_VALUE_BYTES

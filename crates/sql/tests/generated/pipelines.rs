@@ -1,12 +1,13 @@
 //! Runs a pipeline of views in simulated tasks, and compares each view with SQLite.
 
 use ottla_sim_support::SimRng;
-use ottla_sql::StatementOutcome;
+use ottla_sql::cuts::Cuts;
 use ottla_sql_generator::{Pipeline, compare_rows};
 
 use crate::client::one_time_rows;
-use crate::deployment::{Outcome, new_engine, serialize_evolving};
+use crate::deployment::{Outcome, create_view, new_engine, serialize_evolving};
 use crate::simulation::Simulation;
+use crate::states::check_states;
 use crate::worker::Crashes;
 
 /// Longer than any time after which a partition could be considered idle.
@@ -23,6 +24,11 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
     let crashes = Crashes::OneIn(rng.pick(&[6, 20, 60]));
     let mut simulation = Simulation::new(pipeline.seed, crashes);
 
+    let servers = [(); 2].map(|()| Cuts::new(|| {}));
+    servers.iter().for_each(|cuts| simulation.cluster.cuts.add_server(cuts));
+    // The views of an upgraded service have first run without cuts.
+    let mut upgraded = rng.one_in(4).then(|| (engine.clone(), Vec::new()));
+
     // Each view starts with another part of the input as its backlog.
     let mut remaining = &input[..];
     for view in &pipeline.views {
@@ -31,11 +37,20 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
         remaining = rest;
         simulation.feed(backlog)?;
         simulation.compact(&engine);
-        let outcome = engine.execute(&engine.parse(&view.create_statement())?[0]);
-        let outcome = outcome.map_err(|error| format!("{}: {error}", view.name))?;
-        if let StatementOutcome::Query(query) = outcome {
-            simulation.start(&engine, &query)?;
+        let text = view.create_statement();
+        engine.cuts = Some(rng.pick(&servers.each_ref()).clone());
+        let query = create_view(&mut engine, &text, upgraded.is_some() || rng.one_in(3));
+        let mut query = query.map_err(|error| format!("{}: {error}", view.name))?;
+        if let Some((earlier, queries)) = &mut upgraded {
+            queries.extend(std::mem::replace(&mut query, create_view(earlier, &text, true)?));
         }
+        query.iter().try_for_each(|query| simulation.start(&engine, query))?;
+    }
+    if let Some((_, queries)) = upgraded {
+        simulation.feed(remaining.split_off(..remaining.len() / 3).expect("in range"))?;
+        simulation.workers.clear();
+        simulation.cluster.publications.clear();
+        queries.iter().try_for_each(|query| simulation.start(&engine, query))?;
     }
     let (during_outage, after_outage) = remaining.split_at(remaining.len() / 2);
     simulation.cluster.frozen_broker = rng.one_in(3).then(|| rng.pick(&[0, 1, 2]));
@@ -46,6 +61,7 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
     simulation.cluster.frozen_broker = None;
     simulation.run(after_outage)?;
 
+    check_states(pipeline, &engine, &input, &simulation.cluster)?;
     let topics = &simulation.cluster.topics;
     for view in &pipeline.views {
         for text in [format!("{};", view.query), format!("SELECT * FROM {};", view.name)] {
@@ -55,8 +71,12 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
         }
     }
     let before = topics.end_offsets();
+    let cuts_before = simulation.cluster.cuts.len();
     simulation.cluster.crashes = None;
     simulation.settle()?;
+    if simulation.cluster.cuts.len() != cuts_before {
+        return Err("a view wrote a cut or a mark without input".into());
+    }
     let after = simulation.cluster.topics.end_offsets();
     match after.iter().find(|(partition, end)| before.get(*partition) != Some(end)) {
         Some((partition, _)) => Err(format!("a view wrote to {partition:?} without input").into()),

@@ -36,7 +36,7 @@ fn execute(engine: &mut Engine, text: &str) -> Outcome<()> {
 
 fn plan(engine: &Engine, text: &str) -> Outcome<Plan> {
     let query = parse_select(engine, text)?;
-    match engine.plan_select(&query, Language::Postgresql, ViewStores::CatchingUp)? {
+    match engine.plan_select(&query, Language::Postgresql, ViewStores::Unavailable)? {
         SelectPlan::Batch(plan) => Ok(plan),
         _ => Err("the query reads no topics".into()),
     }

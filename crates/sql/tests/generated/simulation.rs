@@ -1,5 +1,6 @@
 //! Schedules the tasks of materialized views at random, while their input arrives.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use ottla_sql::engine::PersistentQuery;
 use ottla_sql::parser::syntax::SourceKind;
 use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
+use crate::cut_log::CutLog;
 use crate::deployment::{Message, Outcome};
 use crate::topics::Topics;
 use crate::worker::{Cluster, Crashes, Pace, Worker};
@@ -33,6 +35,9 @@ impl Simulation {
             now: START_MS,
             frozen_broker: None,
             topics: Topics::default(),
+            cuts: CutLog::default(),
+            offsets: BTreeMap::new(),
+            publications: Vec::new(),
             partition_counts: Arc::default(),
             crashes: Some(crashes),
             boundaries: 0,
@@ -48,11 +53,18 @@ impl Simulation {
         let plan = TaskPlan::new(&query.topology.topics(&query.config)?, counts)?;
         counts.extend(plan.internal_topics.into_iter().map(|topic| (topic.name, topic.partitions)));
         counts.extend(query.monitor.failure_topic.iter().map(|topic| (topic[..].into(), 1)));
-        for (id, partitions) in plan.tasks {
-            let topology = query.topology.subtopology(id.subtopology as usize);
-            let topology = topology.expect("every task has a subtopology");
-            let config = query.config.clone();
-            self.workers.push(Worker::new(id, topology, config, partitions, &self.cluster)?);
+        if query.monitor.steps.is_some() {
+            if self.cluster.cuts.servers.is_empty() {
+                self.cluster
+                    .cuts
+                    .add_server(engine.cuts.as_ref().expect("a view's steps follow cuts"));
+            }
+            self.cluster.cuts.add_view(query);
+            self.workers.push(Worker::new(query, plan.tasks, &self.cluster)?);
+        } else {
+            for task in plan.tasks {
+                self.workers.push(Worker::new(query, [task], &self.cluster)?);
+            }
         }
         self.sink_topics.push(query.sink_topic.clone());
         Ok(())
@@ -96,21 +108,24 @@ impl Simulation {
         Ok(())
     }
 
-    /// Gives each task `average` turns on average.
+    /// Gives the threads `average` turns for each of their tasks.
     fn random_turns(&mut self, average: usize) -> Outcome<()> {
-        for _ in 0..average * self.workers.len() {
+        for _ in 0..average * self.workers.iter().map(|worker| worker.tasks.len()).sum::<usize>() {
             self.cluster.now += self.cluster.rng.pick(&[1, 1, 10, 120]);
             let index = self.cluster.rng.below(self.workers.len() as u64) as usize;
-            self.workers[index].turn(&mut self.cluster, Pace::Random)?;
+            self.turn(index, Pace::Random)?;
         }
         Ok(())
     }
 
     fn round(&mut self) -> Outcome<()> {
         self.cluster.now += ROUND_MS;
-        for worker in &mut self.workers {
-            worker.turn(&mut self.cluster, Pace::Full)?;
-        }
+        (0..self.workers.len()).try_for_each(|index| self.turn(index, Pace::Full))
+    }
+
+    fn turn(&mut self, index: usize, pace: Pace) -> Outcome<()> {
+        self.workers[index].turn(&mut self.cluster, pace)?;
+        self.cluster.cuts.exchange(&self.cluster.rng, self.cluster.now, pace);
         Ok(())
     }
 
@@ -122,6 +137,7 @@ impl Simulation {
             self.round()?;
             let sinks = self.sink_topics.iter();
             let count = sinks.flat_map(|topic| self.cluster.topics.records(topic)).count();
+            let count = count + self.cluster.cuts.len();
             quiet_rounds = if count == results { quiet_rounds + 1 } else { 0 };
             results = count;
             if quiet_rounds == QUIET_ROUNDS {

@@ -11,7 +11,7 @@ use ottla_streams_core::value::Value;
 
 use crate::client::parse_select;
 use crate::deployment::{Deployment, Outcome, to_row};
-use crate::worker::Worker;
+use crate::worker::{RunningTask, Worker};
 
 /// The number of rows that are looked up by key.
 const LOOKUPS: usize = 10;
@@ -21,7 +21,11 @@ pub fn all_rows(deployment: &Deployment<'_>, workers: &mut [Worker]) -> Outcome<
     let running = &deployment.engine.running[&deployment.query.id];
     let table = running.materialization.as_ref().ok_or("the view has no store")?;
     let mut rows = Vec::new();
-    for worker in workers.iter_mut().filter(|worker| worker.task.has_store(&table.store)) {
+    for worker in workers
+        .iter_mut()
+        .flat_map(|worker| &mut worker.tasks)
+        .filter(|worker| worker.task.has_store(&table.store))
+    {
         for (key, row) in worker.task.context().key_value_store(&table.store)?.all()? {
             let key = columns(&key);
             // No query looks up an opaque key.
@@ -72,10 +76,14 @@ fn get(
 ) -> Outcome<Option<Vec<Datum>>> {
     let key = key.to_vec();
     let partition = table.partition(&key);
-    let has_key = |worker: &&mut Worker| {
+    let has_key = |worker: &&mut RunningTask| {
         worker.task.has_store(&table.store) && Some(worker.id.partition) == partition
     };
-    let worker = workers.iter_mut().find(has_key).ok_or("no task has the key")?;
+    let worker = workers
+        .iter_mut()
+        .flat_map(|worker| &mut worker.tasks)
+        .find(has_key)
+        .ok_or("no task has the key")?;
     let mut context = worker.task.context();
     let stored =
         context.key_value_store(&table.store)?.get(&Value::new(RowValue::from(key.clone())))?;

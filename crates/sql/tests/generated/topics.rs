@@ -16,6 +16,8 @@ pub struct Topics {
     logs: BTreeMap<Partition, Vec<InputRecord>>,
     /// The offsets that compaction has removed.
     removed: BTreeMap<Partition, BTreeSet<i64>>,
+    /// The offsets of transaction markers. Their records are placeholders.
+    markers: BTreeSet<(Partition, i64)>,
 }
 
 impl Topics {
@@ -23,6 +25,25 @@ impl Topics {
     pub fn append(&mut self, record: InputRecord) {
         let log = self.logs.entry((record.topic.clone(), record.partition)).or_default();
         log.push(InputRecord { offset: log.len() as i64, ..record });
+    }
+
+    pub fn append_marker(&mut self, partition: &Partition) {
+        let last = self.log(partition).last().expect("a marker follows a record").clone();
+        self.markers.insert((partition.clone(), last.offset + 1));
+        self.append(last);
+    }
+
+    fn is_marker(&self, record: &InputRecord) -> bool {
+        self.markers.contains(&((record.topic.clone(), record.partition), record.offset))
+    }
+
+    /// Returns the records that match, as they were before compaction.
+    pub fn filter(&self, matches: impl Fn(&InputRecord) -> bool) -> Self {
+        let mut topics = Self::default();
+        let records = self.logs.values().flatten();
+        let kept = records.filter(|record| matches(record) && !self.is_marker(record));
+        kept.for_each(|record| topics.append(record.clone()));
+        topics
     }
 
     pub fn produce(&mut self, message: &Message) {
@@ -41,11 +62,14 @@ impl Topics {
         partition: &Partition,
         position: &mut usize,
         limit: usize,
-    ) -> (&[InputRecord], i64) {
+    ) -> (Vec<InputRecord>, i64) {
         let unread = &self.log(partition)[*position..];
         let (fetched, rest) = unread.split_at(limit.min(unread.len()));
         *position += fetched.len();
-        (fetched, rest.len() as i64)
+        (
+            fetched.iter().filter(|record| !self.is_marker(record)).cloned().collect(),
+            rest.len() as i64,
+        )
     }
 
     pub fn end_offsets(&self) -> BTreeMap<Partition, usize> {
@@ -56,8 +80,10 @@ impl Topics {
     pub fn compact(&mut self, topic: &str) {
         for (partition, log) in self.logs.iter().filter(|((name, _), _)| **name == *topic) {
             let mut seen = BTreeSet::new();
-            let outdated = log.iter().rev().filter(|record| !seen.insert(&record.key));
-            self.removed.insert(partition.clone(), outdated.map(|record| record.offset).collect());
+            let records = log.iter().rev().filter(|record| !self.is_marker(record));
+            let outdated = records.filter(|record| !seen.insert(&record.key));
+            let offsets = outdated.map(|record| record.offset).collect();
+            self.removed.insert(partition.clone(), offsets);
         }
     }
 
@@ -68,7 +94,7 @@ impl Topics {
     /// Returns a topic's records, partition by partition.
     pub fn records(&self, topic: &str) -> impl Iterator<Item = Message> {
         let logs = self.logs.iter().filter(move |((name, _), _)| **name == *topic);
-        logs.flat_map(|(_, log)| log).map(|record| {
+        logs.flat_map(|(_, log)| log).filter(|record| !self.is_marker(record)).map(|record| {
             let InputRecord { topic, partition, timestamp, key, value, .. } = record.clone();
             Message { topic, partition, timestamp, key, value }
         })

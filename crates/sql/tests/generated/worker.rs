@@ -1,20 +1,27 @@
-//! Runs one task as a stream thread does, and crashes it.
+//! Runs tasks as a stream thread does, and crashes them.
 //!
-//! Views run exactly once, so a task's output becomes visible together with its offsets.
-//! A task that crashes loses its stores, and restores them from their changelogs.
+//! Views run exactly once, so a thread's output becomes visible together with its offsets.
+//! A thread that crashes loses its stores, and restores them from their changelogs.
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sim_support::SimRng;
+use ottla_sql::engine::PersistentQuery;
+use ottla_streams_core::task::batch::{OutputEnds, ReadPosition};
 use ottla_streams_core::task::{InputRecord, ProducerRecord, PunctuationType, Task, TaskId};
 use ottla_streams_core::topology::{PartitionCounts, TaskOptions, TaskPartitions};
 use ottla_streams_core::{Result, StreamsConfig, Topology};
 
+use crate::cut_log::CutLog;
 use crate::topics::{Partition, Topics};
+
+/// The number of times that a thread with several tasks runs its loop in one turn.
+const LOOPS_MAX: usize = 8;
 
 /// The flush boundaries at which a task crashes.
 #[derive(Clone, Copy, Debug)]
@@ -31,11 +38,25 @@ pub struct Cluster {
     /// The broker that does not answer. It leads every third partition.
     pub frozen_broker: Option<i32>,
     pub topics: Topics,
+    pub cuts: CutLog,
+    /// Each application's committed offsets and partition times.
+    pub offsets: BTreeMap<String, BTreeMap<Partition, (usize, i64)>>,
+    /// The transactions that have written to a view's topic.
+    pub publications: Vec<Publication>,
     pub partition_counts: Arc<PartitionCounts>,
     /// `None` while the query settles, when boundaries are no longer counted.
     pub crashes: Option<Crashes>,
     /// The number of flush boundaries that tasks have reached.
     pub boundaries: u64,
+}
+
+/// A committed transaction of a view.
+pub struct Publication {
+    pub topic: Arc<str>,
+    /// The offsets of its records in each partition of the view's topic.
+    pub written: BTreeMap<i32, Range<i64>>,
+    /// The view's committed offsets after it.
+    pub read: BTreeMap<Partition, (usize, i64)>,
 }
 
 impl Cluster {
@@ -58,103 +79,119 @@ pub enum Pace {
     Full,
 }
 
+/// A thread.
 pub struct Worker {
-    pub id: TaskId,
-    pub task: Task,
-    topology: Topology,
+    pub tasks: Vec<RunningTask>,
     config: StreamsConfig,
-    partitions: TaskPartitions,
-    /// The next offset to fetch.
-    positions: BTreeMap<Partition, usize>,
-    /// The committed offset and partition time.
-    committed: BTreeMap<Partition, (usize, i64)>,
+    sink_topic: Arc<str>,
     uncommitted: BTreeMap<Partition, Vec<InputRecord>>,
 }
 
+pub struct RunningTask {
+    pub id: TaskId,
+    pub task: Task,
+    topology: Topology,
+    partitions: TaskPartitions,
+    /// The next offset to fetch, and the compaction horizon.
+    positions: BTreeMap<Partition, (usize, i64)>,
+}
+
 impl Worker {
+    /// Starts tasks from their last commits.
     pub fn new(
-        id: TaskId,
-        topology: Topology,
-        config: StreamsConfig,
-        partitions: TaskPartitions,
+        query: &PersistentQuery,
+        tasks: impl IntoIterator<Item = (TaskId, TaskPartitions)>,
         cluster: &Cluster,
     ) -> Result<Self> {
-        let mut task = new_task(id, &topology, &config, cluster)?;
-        task.init()?;
+        let config = query.config.clone();
+        let start = |(id, partitions): (TaskId, TaskPartitions)| {
+            let topology = query.topology.subtopology(id.subtopology as usize);
+            let topology = topology.expect("every task has a subtopology");
+            RunningTask::start(id, topology, partitions, &config, cluster)
+        };
+        let tasks = tasks.into_iter().map(start).collect::<Result<_>>()?;
         Ok(Self {
-            id,
-            task,
-            topology,
+            tasks,
             config,
-            partitions,
-            positions: BTreeMap::new(),
-            committed: BTreeMap::new(),
+            sink_topic: query.sink_topic[..].into(),
             uncommitted: BTreeMap::new(),
         })
     }
 
-    /// Fetches, processes, ticks, and perhaps commits.
+    /// Gives each task a turn, and perhaps commits. Repeats that while the tasks have work.
     pub fn turn(&mut self, cluster: &mut Cluster, pace: Pace) -> Result<()> {
-        let rng = &cluster.rng;
-        let limit = || match pace {
-            Pace::Random => rng.pick(&[0, 1, 3, 20, usize::MAX, usize::MAX]),
-            Pace::Full => usize::MAX,
-        };
-        self.task.set_time(cluster.now);
-        for partition in &self.partitions.sources {
-            if cluster.frozen_broker == Some(partition.1 % 3) {
-                continue;
+        for _ in 0..if self.tasks.len() == 1 { 1 } else { LOOPS_MAX } {
+            for index in 0..self.tasks.len() {
+                let records = self.tasks[index].turn(cluster, pace)?;
+                self.send(records, cluster);
             }
-            let position = self.positions.entry(partition.clone()).or_default();
-            let (records, lag) = cluster.topics.fetch(partition, position, limit());
-            for record in records {
-                if !cluster.topics.is_removed(partition, record.offset) {
-                    self.task.add_record(record.clone())?;
-                }
+            let wants_commit = self.tasks.iter().any(|one| one.task.wants_commit());
+            if pace == Pace::Full || wants_commit || cluster.rng.one_in(2) {
+                self.commit(cluster)?;
+            } else if !self.uncommitted.is_empty() && cluster.crashes_now() {
+                self.restart(cluster)?;
             }
-            let is_known = pace == Pace::Full || !rng.one_in(8);
-            self.task.set_lag(&partition.0, is_known.then_some(lag));
-        }
-        for _ in 0..limit() {
-            if !self.task.process()? {
+            let has_work = self.tasks.iter_mut().any(|one| one.task.has_work());
+            if !has_work || pace == Pace::Random && cluster.rng.one_in(8) {
                 break;
             }
-        }
-        self.task.punctuate(PunctuationType::WallClockTime)?;
-        if pace == Pace::Full || self.task.wants_commit() || rng.one_in(2) {
-            return self.commit(cluster);
-        }
-        let records = self.task.take_produced();
-        self.send(records, cluster);
-        if !self.uncommitted.is_empty() && cluster.crashes_now() {
-            self.restart(cluster)?;
         }
         Ok(())
     }
 
     fn commit(&mut self, cluster: &mut Cluster) -> Result<()> {
-        let offsets = self.task.commit()?;
-        let mut has_output = !self.uncommitted.is_empty();
-        let mut round = Some(self.task.take_produced());
-        while let Some(records) = round {
-            has_output |= !records.is_empty();
-            self.send(records, cluster);
-            round = self.task.take_next_round();
+        let mut offsets = BTreeMap::new();
+        for index in 0..self.tasks.len() {
+            let task = &mut self.tasks[index].task;
+            for (partition, offset) in task.commit()? {
+                let time = task.partition_time(&partition.0);
+                offsets.insert(partition, (offset as usize, time));
+            }
+            let mut round = Some(task.take_produced());
+            while let Some(records) = round {
+                self.send(records, cluster);
+                round = self.tasks[index].task.take_next_round();
+            }
         }
+        let has_output = !self.uncommitted.is_empty();
         if has_output && cluster.crashes_now() {
             return self.restart(cluster);
         }
-        for record in mem::take(&mut self.uncommitted).into_values().flatten() {
-            cluster.topics.append(record);
-        }
-        for (partition, offset) in offsets {
-            let time = self.task.partition_time(&partition.0);
-            self.committed.insert(partition, (offset as usize, time));
-        }
+        let ends = self.append(offsets, cluster);
         if has_output && cluster.crashes_now() {
             return self.restart(cluster);
         }
-        Ok(())
+        self.tasks.iter_mut().try_for_each(|one| one.task.committed(&ends))
+    }
+
+    /// Makes a transaction visible.
+    fn append(
+        &mut self,
+        offsets: BTreeMap<Partition, (usize, i64)>,
+        cluster: &mut Cluster,
+    ) -> OutputEnds {
+        let topics = &mut cluster.topics;
+        let mut written = BTreeMap::new();
+        for (partition, records) in mem::take(&mut self.uncommitted) {
+            let start = topics.log(&partition).len() as i64;
+            records.into_iter().for_each(|record| topics.append(record));
+            if partition.0 == self.sink_topic {
+                topics.append_marker(&partition);
+                written.insert(partition.1, start..topics.log(&partition).len() as i64);
+            }
+        }
+        let read = cluster.offsets.entry(self.config.application_id().to_owned()).or_default();
+        read.extend(offsets);
+        let topic = self.sink_topic.clone();
+        let is_listed = self.tasks.iter().any(|one| one.task.topic_to_list().is_some());
+        let partitions = 0..cluster.partition_counts[&topic];
+        let known = partitions.filter(|index| is_listed || written.contains_key(index));
+        let ends = known.map(|index| (index, topics.log(&(topic.clone(), index)).len() as i64));
+        let ends = OutputEnds::from([(topic.clone(), ends.collect())]);
+        if !written.is_empty() {
+            cluster.publications.push(Publication { topic, written, read: read.clone() });
+        }
+        ends
     }
 
     fn send(&mut self, records: Vec<ProducerRecord>, cluster: &Cluster) {
@@ -174,27 +211,86 @@ impl Worker {
         }
     }
 
+    pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
+        self.uncommitted.clear();
+        // All tasks close before any starts again.
+        let close = |one: RunningTask| (one.id, one.topology, one.partitions);
+        for (id, topology, partitions) in Vec::from_iter(self.tasks.drain(..).map(close)) {
+            self.tasks.push(RunningTask::start(id, topology, partitions, &self.config, cluster)?);
+        }
+        Ok(())
+    }
+}
+
+impl RunningTask {
+    fn start(
+        id: TaskId,
+        topology: Topology,
+        partitions: TaskPartitions,
+        config: &StreamsConfig,
+        cluster: &Cluster,
+    ) -> Result<Self> {
+        let mut task = new_task(id, &topology, config, cluster)?;
+        for (store, changelog) in &partitions.changelogs {
+            for record in cluster.topics.compacted(changelog, &cluster.rng) {
+                task.restore(store, record)?;
+            }
+        }
+        task.read_topics(&partitions.sources.iter().map(|(topic, _)| topic.clone()).collect());
+        let mut positions = BTreeMap::new();
+        let committed = cluster.offsets.get(config.application_id()).into_iter().flatten();
+        for (partition, (offset, time)) in
+            committed.filter(|(key, _)| partitions.sources.contains(key))
+        {
+            positions.insert(partition.clone(), (*offset, 0));
+            task.set_partition_time(&partition.0, *time);
+        }
+        task.init()?;
+        Ok(Self { id, task, topology, partitions, positions })
+    }
+
+    /// Fetches, processes and ticks. Returns the output.
+    fn turn(&mut self, cluster: &Cluster, pace: Pace) -> Result<Vec<ProducerRecord>> {
+        let Cluster { rng, topics, .. } = cluster;
+        let limit = || match pace {
+            Pace::Random => rng.pick(&[0, 1, 3, 20, usize::MAX, usize::MAX]),
+            Pace::Full => usize::MAX,
+        };
+        self.task.set_time(cluster.now);
+        for partition in &self.partitions.sources {
+            let (position, horizon) = self.positions.entry(partition.clone()).or_default();
+            let mut end = None;
+            if cluster.frozen_broker != Some(partition.1 % 3) {
+                let (records, lag) = topics.fetch(partition, position, limit());
+                for record in records {
+                    if topics.is_removed(partition, record.offset) {
+                        *horizon = topics.log(partition).len() as i64;
+                    } else {
+                        self.task.add_record(record)?;
+                    }
+                }
+                let lag = (pace == Pace::Full || !rng.one_in(8)).then_some(lag);
+                self.task.set_lag(&partition.0, lag);
+                end = lag.map(|lag| *position as i64 + lag);
+            }
+            let fetched =
+                ReadPosition { offset: *position as i64, end, compaction_horizon: *horizon };
+            self.task.set_fetched(&partition.0, Some(fetched));
+        }
+        for _ in 0..limit() {
+            if !self.task.process()? {
+                break;
+            }
+        }
+        self.task.punctuate(PunctuationType::WallClockTime)?;
+        Ok(self.task.take_produced())
+    }
+
     /// Returns the keys and values that remain in the task's changelogs.
     pub fn state<'t>(&self, topics: &'t Topics) -> Vec<(&'t Bytes, &'t Bytes)> {
         let logs = self.partitions.changelogs.values().flat_map(|changelog| topics.log(changelog));
         let latest: BTreeMap<_, _> = logs.map(|record| (&record.key, &record.value)).collect();
         latest.into_iter().filter_map(|(key, value)| key.as_ref().zip(value.as_ref())).collect()
-    }
-
-    pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
-        self.uncommitted.clear();
-        self.positions.clear();
-        self.task = new_task(self.id, &self.topology, &self.config, cluster)?;
-        for (store, changelog) in &self.partitions.changelogs {
-            for record in cluster.topics.compacted(changelog, &cluster.rng) {
-                self.task.restore(store, record)?;
-            }
-        }
-        for (partition, (offset, time)) in &self.committed {
-            self.positions.insert(partition.clone(), *offset);
-            self.task.set_partition_time(&partition.0, *time);
-        }
-        self.task.init()
     }
 }
 

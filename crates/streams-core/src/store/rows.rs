@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -31,6 +32,21 @@ pub trait StoredRows: Send + Sync {
 
     /// Returns the approximate number of rows.
     fn approximate_len(&self) -> usize;
+
+    /// Returns the current rows, unaffected by later writes, if the storage supports that. Reading
+    /// them fails once the task is closed.
+    fn snapshot(&self) -> Option<Arc<dyn StoreSnapshot>> {
+        None
+    }
+}
+
+/// A store's rows at one moment. Any thread can read them, without waiting for the task.
+pub trait StoreSnapshot: Send + Sync {
+    /// Returns the value for `key`, or `None` if it is absent.
+    fn get(&self, key: &Bytes) -> Result<Option<Bytes>>;
+
+    /// Returns the first rows within `bounds`, up to the one that reaches `bytes_max`.
+    fn read(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<(Bytes, Bytes)>>;
 }
 
 /// Approximate memory overhead of a row or a buffered change, in addition to its key and value.
@@ -78,6 +94,11 @@ impl Rows {
         for (key, value) in std::mem::take(&mut self.memory) {
             self.set(&key, Some(value));
         }
+    }
+
+    /// Returns the rows that have been written to disk.
+    pub fn snapshot(&self) -> Option<Arc<dyn StoreSnapshot>> {
+        self.disk.as_ref()?.snapshot()
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {

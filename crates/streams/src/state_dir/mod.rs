@@ -5,6 +5,7 @@ mod directory;
 mod divergence;
 mod memtables;
 mod options;
+mod snapshots;
 mod staleness;
 mod store_rows;
 mod task_state;

@@ -7,12 +7,12 @@
 //! ordered by the start of their keys, and a scan sorts the entries that have the same start.
 
 use std::iter;
-use std::ops::{Bound, RangeBounds as _};
+use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use byteview::ByteView;
-use fjall::{Database, Keyspace, OwnedWriteBatch};
+use fjall::{Database, Iter, Keyspace, OwnedWriteBatch, Readable as _, Snapshot, UserValue};
 use ottla_streams_core::store::{Bounds, RowChange, StoredRange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use sha2::{Digest as _, Sha256};
@@ -41,12 +41,34 @@ pub(super) struct StoreRows {
     overflow: Overflow,
     /// The prefix of the store's overflow entries: its name and a zero byte.
     prefix: Arc<[u8]>,
+    /// The moment as of which the rows are read, unless it is the present.
+    snapshot: Option<Snapshot>,
 }
 
 impl StoreRows {
     pub fn new(store: &str, rows: Keyspace, overflow: &Overflow) -> Self {
         let prefix = [store.as_bytes(), &[0]].concat().into();
-        Self { rows, overflow: Arc::clone(overflow), prefix }
+        Self { rows, overflow: Arc::clone(overflow), prefix, snapshot: None }
+    }
+
+    /// Returns the rows as of a snapshot of their database.
+    pub fn at(&self, snapshot: Snapshot) -> Self {
+        Self { snapshot: Some(snapshot), ..self.clone() }
+    }
+
+    fn find(&self, keyspace: &Keyspace, key: &[u8]) -> Result<Option<UserValue>> {
+        let found = match &self.snapshot {
+            Some(snapshot) => snapshot.get(keyspace, key),
+            None => keyspace.get(key),
+        };
+        found.map_err(|error| store_error(&error))
+    }
+
+    fn scan<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Iter {
+        match &self.snapshot {
+            Some(snapshot) => snapshot.range(keyspace, range),
+            None => keyspace.range(range),
+        }
     }
 
     /// Returns the size of the files of the store's own keyspace.
@@ -160,7 +182,7 @@ impl StoreRows {
             }
             to => to.clone(),
         };
-        Box::new(self.rows.range((from, to)).map(|row| {
+        Box::new(self.scan(&self.rows, (from, to)).map(|row| {
             let (key, value) = row.into_inner().map_err(|error| store_error(&error))?;
             Ok((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)))
         }))
@@ -179,7 +201,7 @@ impl StoreRows {
             Bound::Unbounded => &[u8::MAX; KEY_START_BYTES],
         };
         let to = [&self.prefix[..], last_start, &[u8::MAX; HASH_BYTES]].concat();
-        let entries = overflow.range(from..=to).map(|entry| {
+        let entries = self.scan(overflow, from..=to).map(|entry| {
             let (entry_key, entry) = entry.into_inner().map_err(|error| store_error(&error))?;
             self.decode_entry(&entry_key, &entry)
         });
@@ -206,12 +228,11 @@ impl StoreRows {
 impl StoredRows for StoreRows {
     fn get(&self, key: &Bytes) -> Result<Option<Bytes>> {
         if fits(key) {
-            let found = self.rows.get(key).map_err(|error| store_error(&error))?;
-            return Ok(found.map(|value| Bytes::copy_from_slice(&value)));
+            return Ok(self.find(&self.rows, key)?.map(|value| Bytes::copy_from_slice(&value)));
         }
         let Some(overflow) = self.overflow.get() else { return Ok(None) };
         let entry_key = self.entry_key(key);
-        let found = overflow.get(&entry_key).map_err(|error| store_error(&error))?;
+        let found = self.find(overflow, &entry_key)?;
         found.map(|entry| Ok(self.decode_entry(&entry_key, &entry)?.1)).transpose()
     }
 

@@ -22,6 +22,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
 use super::options::EngineOptions;
+use super::snapshots::OpenStore;
 use super::store_rows::{OVERFLOW, Overflow, StoreRows};
 use super::{LeaderEpochs, memtables};
 
@@ -182,7 +183,7 @@ impl TaskState {
 
     /// Returns a reader for a store's rows.
     pub fn rows(&self, store: &str) -> Option<Box<dyn StoredRows>> {
-        self.stores.get(store).map(|rows| Box::new(rows.clone()) as _)
+        Some(Box::new(OpenStore::new(self.stores.get(store)?.clone(), self.database.clone())))
     }
 
     /// Returns the size of the stores' files and memtables. Old versions of rows count until they are

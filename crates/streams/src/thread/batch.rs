@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use ottla_client::TopicPartition;
 use ottla_streams_core::Result;
+use ottla_streams_core::task::batch::ReadPosition;
 use ottla_streams_core::task::{PartitionCount, TaskId};
 use tokio::time::Instant;
 
@@ -78,6 +79,7 @@ impl Worker<'_> {
     /// Gives each task a turn and sends the output to the producer.
     pub async fn process_batches(&mut self) -> Result<()> {
         self.set_batch_lags();
+        self.set_fetched();
         self.confirm_completeness();
         let running = self.shared.tasks.lock().running_ids();
         for id in running {
@@ -95,6 +97,18 @@ impl Worker<'_> {
         let is_in_transaction = self.shared.output.lock().await.is_in_transaction();
         self.track_idleness(is_in_transaction);
         Ok(())
+    }
+
+    fn set_fetched(&mut self) {
+        let consumer = &mut self.consumer;
+        self.shared.tasks.lock().set_fetched(|partition| {
+            let offset = consumer.position(partition).now_or_never()?.ok()?;
+            Some(ReadPosition {
+                offset,
+                end: consumer.lag(partition).map(|lag| offset + lag),
+                compaction_horizon: consumer.compaction_horizon(partition),
+            })
+        });
     }
 
     /// Tells the stages that need it up to which time they have read their inputs.

@@ -56,6 +56,8 @@ pub(crate) struct ThreadHandle {
     pub blocked_since: Mutex<Option<Instant>>,
     is_stopping: AtomicBool,
     stop: Notify,
+    /// Ends the current poll, or else the next one.
+    pub wake: Notify,
     has_exited: watch::Sender<bool>,
 }
 
@@ -73,6 +75,7 @@ impl ThreadHandle {
             blocked_since: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             stop: Notify::new(),
+            wake: Notify::new(),
             has_exited: watch::Sender::new(false),
         }
     }

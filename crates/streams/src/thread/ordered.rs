@@ -75,7 +75,7 @@ impl OrderedScheduler {
         let mut turn = Turn::default();
         let mut watermarks = Watermarks::new();
         for stage in &self.stages {
-            self.in_flight.extend(output.take_repartitioned());
+            self.in_flight.extend(output.take_acknowledged());
             self.in_flight.retain(|partition, end| is_before(consumer, partition, *end));
             let prepare = |task: &mut Task, partition: &TopicPartition| {
                 let lag =

@@ -6,19 +6,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, TryFutureExt};
-use ottla_client::admin::TopicOffset;
+use ottla_client::admin::{OffsetSpec, TopicOffset};
 use ottla_client::cluster::Cluster;
 use ottla_client::producer::{Delivery, RecordRef};
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::wire::records::HeaderView;
-use ottla_client::{Error as ClientError, ErrorCode, GroupMetadata, Producer, ProducerConfig};
+use ottla_client::{
+    Admin, Error as ClientError, ErrorCode, GroupMetadata, Producer, ProducerConfig, TopicPartition,
+};
 use ottla_streams_core::handlers::refused_record;
+use ottla_streams_core::task::batch::{OutputEnds, UNKNOWN_END};
 use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, task};
 use tokio::time::Instant;
 
 use super::ThreadHandle;
 use crate::errors::{NO_TRANSACTIONS, client_error, record_error};
 use crate::state_dir::Positions;
+use crate::topics;
 
 /// Maximum number of pending deliveries. At this limit, the thread waits for the oldest.
 const DELIVERIES_MAX: usize = 100_000;
@@ -64,8 +68,8 @@ pub(super) struct RecordCollector {
     /// changelogs.
     written: Positions,
     /// Like `written`, for all partitions. Only tracked if the thread preserves order across
-    /// repartition topics.
-    repartitioned: Option<Positions>,
+    /// repartition topics, or has batch stages.
+    acknowledged: Option<Positions>,
 }
 
 impl RecordCollector {
@@ -89,7 +93,7 @@ impl RecordCollector {
             handler: has_handler.then(|| streams.clone()),
             dead_letters: Vec::new(),
             written: Positions::new(),
-            repartitioned: None,
+            acknowledged: None,
         })
     }
 
@@ -277,7 +281,7 @@ impl RecordCollector {
     ) -> Result<()> {
         match outcome {
             Ok(written) => {
-                if let Some(end_offsets) = &mut self.repartitioned {
+                if let Some(end_offsets) = &mut self.acknowledged {
                     end_offsets.insert(written.partition.clone(), written.offset + 1);
                 }
                 if sent.has_explicit_partition {
@@ -376,9 +380,43 @@ impl RecordCollector {
         std::mem::take(&mut self.written)
     }
 
-    /// Returns and clears the offsets in `repartitioned`. The first call enables tracking.
-    pub fn take_repartitioned(&mut self) -> Positions {
-        self.repartitioned.replace(Positions::new()).unwrap_or_default()
+    /// Returns and clears the offsets in `acknowledged`. The first call enables tracking.
+    pub fn take_acknowledged(&mut self) -> Positions {
+        self.acknowledged.replace(Positions::new()).unwrap_or_default()
+    }
+
+    /// Returns a topic's high watermarks after the records that were sent.
+    pub async fn list_ends(&mut self, topic: &Arc<str>) -> Result<Vec<(TopicPartition, i64)>> {
+        self.flush().await?;
+        let producer = &self.producer;
+        let listing = async {
+            let count = producer.partitions_of(topic).await;
+            let count = count.map_err(|error| {
+                record_error(format!("Cannot find the partitions of topic {topic}"), &error)
+            })?;
+            let query = |index| (TopicPartition::new(Arc::clone(topic), index), OffsetSpec::Latest);
+            let queries: Vec<_> = (0..count).map(query).collect();
+            topics::offsets(&Admin::new(producer.cluster().clone()), &queries).await
+        };
+        or_interrupted(self.interruption(), listing).await
+    }
+
+    /// Returns the end offsets after the transaction that was just committed, given those that were
+    /// listed during it.
+    pub fn take_ends(&mut self, listed: Vec<(TopicPartition, i64)>) -> OutputEnds {
+        let mut ends = OutputEnds::new();
+        let mut set = |key: TopicPartition, end: &dyn Fn(Option<i64>) -> i64| {
+            let topic = ends.entry(key.topic).or_default();
+            topic.insert(key.partition, end(topic.get(&key.partition).copied()));
+        };
+        for (partition, end) in self.take_acknowledged() {
+            // The response to a duplicate batch has no offset.
+            set(partition, &|_| if end > 0 { end + 1 } else { UNKNOWN_END });
+        }
+        for (partition, end) in listed {
+            set(partition, &|written| end + i64::from(written.is_some()));
+        }
+        ends
     }
 
     /// Returns the topics that the producer had records for and found missing. If there is a
@@ -442,10 +480,10 @@ fn missing_topics(cluster: &Cluster) -> Vec<Arc<str>> {
 
 /// Runs a write, unless it is interrupted first. As after any failed write, the thread must then
 /// close its tasks without committing.
-async fn or_interrupted(
+async fn or_interrupted<T>(
     interruption: impl Future<Output = Error>,
-    write: impl Future<Output = Result<()>>,
-) -> Result<()> {
+    write: impl Future<Output = Result<T>>,
+) -> Result<T> {
     tokio::select! {
         biased;
         outcome = write => outcome,

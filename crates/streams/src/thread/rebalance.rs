@@ -90,12 +90,31 @@ impl Shared {
             output.flush().await?;
             return Ok(offsets);
         }
+        self.commit_transaction(offsets, &mut output, consumer).await?;
+        Ok(Vec::new())
+    }
+
+    async fn commit_transaction(
+        &self,
+        mut offsets: CommitOffsets,
+        output: &mut RecordCollector,
+        consumer: Option<&mut Consumer>,
+    ) -> Result<()> {
+        let to_list = self.tasks.lock().topic_to_list();
+        let listed = match &to_list {
+            Some(topic) => output.list_ends(topic).await?,
+            None => Vec::new(),
+        };
+        if offsets.is_empty() && (output.is_in_transaction() || to_list.is_some()) {
+            // Only an offset lets the group reject the commit of a former owner.
+            offsets.extend(self.tasks.lock().committed_batch_offset());
+        }
         let group = current_group(&self.thread, consumer.as_deref())?;
         output.commit(&offsets, &group).await?;
         let mut tasks = self.tasks.lock();
-        tasks.save(&output.take_written(), &self.leader_epochs(&output))?;
+        tasks.save(&output.take_written(), &self.leader_epochs(output))?;
         tasks.mark_committed();
-        Ok(Vec::new())
+        tasks.on_transaction(|| output.take_ends(listed))
     }
 
     /// Writes the rounds of the tasks' atomic commits, each after all earlier records have been

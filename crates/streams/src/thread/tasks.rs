@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_client::admin::{OffsetAndMetadata, TopicOffset};
 use ottla_client::{ConsumerRecord, TopicPartition, Uuid};
 use ottla_streams_core::metrics::number;
-use ottla_streams_core::task::batch::Confirmation;
+use ottla_streams_core::task::batch::{Confirmation, OutputEnds, ReadPosition};
 use ottla_streams_core::task::{
     InputRecord, ObservedTimes, ProducerRecord, PunctuationType, Task, TaskId,
 };
@@ -243,13 +243,14 @@ impl LocalTask {
                 offsets.entry(partition.clone()).or_insert(*offset);
             }
         }
-        let with_times = |(partition, offset): (TopicPartition, i64)| {
-            let metadata = self.metadata(&partition);
-            let topic_id = self.topic_ids.get(&partition).copied().unwrap_or(Uuid::ZERO);
-            let offset = OffsetAndMetadata { offset, leader_epoch: None, metadata };
-            TopicOffset { partition, topic_id, offset }
-        };
-        offsets.into_iter().map(with_times).collect()
+        offsets.into_iter().map(|(partition, offset)| self.with_times(partition, offset)).collect()
+    }
+
+    fn with_times(&self, partition: TopicPartition, offset: i64) -> TopicOffset {
+        let metadata = self.metadata(&partition);
+        let topic_id = self.topic_ids.get(&partition).copied().unwrap_or(Uuid::ZERO);
+        let offset = OffsetAndMetadata { offset, leader_epoch: None, metadata };
+        TopicOffset { partition, topic_id, offset }
     }
 
     /// Returns the entries for the progress topic that have changed since the last call.
@@ -535,6 +536,43 @@ impl TaskManager {
         if let Some(task) = self.owner_mut(partition) {
             task.task.confirm(&partition.topic, confirmation);
         }
+    }
+
+    /// Passes the consumer's positions to the tasks that run a batch stage.
+    pub fn set_fetched(
+        &mut self,
+        mut position: impl FnMut(&TopicPartition) -> Option<ReadPosition>,
+    ) {
+        for LocalTask { task, partitions, .. } in self.batch_tasks() {
+            partitions.iter().for_each(|key| task.set_fetched(&key.topic, position(key)));
+        }
+    }
+
+    /// Returns a topic whose end offsets a batch stage needs with the next commit.
+    pub fn topic_to_list(&mut self) -> Option<Arc<str>> {
+        self.batch_tasks().find_map(|local| local.task.topic_to_list())
+    }
+
+    /// Returns any one offset that a batch stage has committed.
+    pub fn committed_batch_offset(&mut self) -> Option<TopicOffset> {
+        self.batch_tasks().find_map(|local| {
+            let (partition, offset) = local.committed.first_key_value()?;
+            Some(local.with_times(partition.clone(), *offset))
+        })
+    }
+
+    /// Tells the batch stages that a transaction was committed.
+    pub fn on_transaction(&mut self, ends: impl FnOnce() -> OutputEnds) -> Result<()> {
+        let mut tasks = self.batch_tasks().peekable();
+        if tasks.peek().is_none() {
+            return Ok(());
+        }
+        let ends = ends();
+        tasks.try_for_each(|local| local.task.committed(&ends))
+    }
+
+    fn batch_tasks(&mut self) -> impl Iterator<Item = &mut LocalTask> {
+        self.running().filter(|local| local.task.has_batch_stages())
     }
 
     /// Returns the active and standby task IDs.

@@ -442,6 +442,7 @@ impl<'a> Worker<'a> {
                 Some(PollEvent::Heartbeat(view?))
             }
             records = records => Some(PollEvent::Records(records?)),
+            () = self.handle.wake.notified() => Some(PollEvent::Records(Vec::new())),
         })
     }
 
@@ -750,6 +751,9 @@ fn create_record_collector(
     if batch_settings::has_state(&application.topology) {
         // Like a transaction, an atomic commit cannot leave out a record.
         collector.disable_handler();
+    }
+    if settings.exactly_once && application.has_batch_stages() {
+        collector.take_acknowledged();
     }
     Ok(collector)
 }

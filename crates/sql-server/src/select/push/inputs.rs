@@ -131,12 +131,20 @@ impl Inputs {
         self.counts.clone()
     }
 
-    /// Returns the client whose metadata determines the partitions to read.
-    /// Returns true if the records that existed when the query started have been polled.
-    pub fn has_read_backlog(&self) -> bool {
-        self.partitions.values().all(|input| input.backlog_end.is_none())
+    pub fn partitions(&self) -> Vec<TopicPartition> {
+        self.partitions.keys().cloned().collect()
     }
 
+    /// Returns true if the partition's records that existed when the query started have been polled.
+    pub fn has_read_backlog(&self, partition: &TopicPartition) -> bool {
+        self.partitions.get(partition).is_none_or(|input| input.backlog_end.is_none())
+    }
+
+    pub fn compaction_horizon(&self, partition: &TopicPartition) -> i64 {
+        self.consumer.compaction_horizon(partition)
+    }
+
+    /// Returns the client whose metadata determines the partitions to read.
     pub fn cluster(&self) -> &Cluster {
         self.consumer.cluster()
     }
@@ -221,14 +229,15 @@ impl Inputs {
         self.consumer.resume(&resumed)
     }
 
-    /// Pauses the topics that a standard query cannot process yet. Tables that are loading are never
+    /// Pauses the partitions that a standard query cannot process yet. Tables that are loading are never
     /// paused, because the other topics wait for them.
-    pub fn pause_blocked(&mut self, is_blocked: impl Fn(&str) -> bool) -> Result<(), Error> {
+    pub fn pause_blocked(
+        &mut self,
+        is_blocked: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<(), Error> {
         let may_block = !self.has_tables_to_load();
         let full = self.buffered_max;
-        self.update_buffered(
-            |partition| if may_block && is_blocked(&partition.topic) { full } else { 0 },
-        )
+        self.update_buffered(|partition| if may_block && is_blocked(partition) { full } else { 0 })
     }
 
     fn has_tables_to_load(&self) -> bool {
@@ -237,7 +246,20 @@ impl Inputs {
 
     /// Returns the next records, or none after `timeout`.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        let mut records = self.consumer.poll(timeout).await?;
+        self.poll_until(timeout, std::future::pending()).await
+    }
+
+    /// Like [`poll`](Self::poll), but also ends when `interruption` completes.
+    pub async fn poll_until(
+        &mut self,
+        timeout: Duration,
+        interruption: impl Future<Output = ()>,
+    ) -> Result<Vec<ConsumerRecord>, Error> {
+        let mut records = tokio::select! {
+            biased;
+            records = self.consumer.poll(timeout) => records?,
+            () = interruption => Vec::new(),
+        };
         records.retain(|record| {
             let Some(input) = self.partitions.get_mut(&record.topic_partition()) else {
                 return false;

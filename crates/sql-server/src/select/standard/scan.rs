@@ -1,38 +1,39 @@
 //! Reads a one-time query's input: the committed records of each topic, from the beginning to the
 //! last stable offsets at the query's start. `isolation.level` can include uncommitted records, and
-//! the query's conditions can narrow the offsets.
+//! the query's conditions can narrow the offsets. Views, and the topics that they depend on, end at
+//! the offsets on which the views agree. A view that this server runs is read from its state.
 //!
 //! Topics are read one at a time, tables first and the largest stream last, so that a join need not
 //! store its largest input. A partition ends when the consumer's position reaches the end offset,
 //! because the last offsets may belong to transaction markers, or to aborted or compacted records.
 //! A scan fails if it cannot read all of its records.
 //!
-//! Compaction can remove a table's record in favor of one beyond the end offset. A table's partition
-//! that has offset gaps is therefore read on to its new last stable offset, which follows every
-//! such record. If compaction has removed nothing from that extension, the table is complete as of
-//! the new end. Otherwise, the scan extends the partition again, and eventually fails. A stream over
-//! the same topic gets the same records, so that both describe the same point in time.
+//! Compaction can remove a table's record in favor of one beyond the end offset. The table is then
+//! read on to an end behind the consumer's compaction horizon. If that keeps moving, the scan
+//! eventually fails. A stream over the same topic gets the same records, so that both describe the
+//! same point in time. The tables whose ends must agree can only move together, so they are read
+//! together, before all other topics.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Admin, Consumer, ConsumerConfig, TopicPartition};
 use ottla_sql::engine::InputTopic;
-use ottla_sql::executor::ScanRange;
+use ottla_sql::executor::{ScanRange, ViewRows};
 use ottla_sql::json::Json;
 use ottla_streams::task::InputRecord;
 use ottla_streams::{StreamsConfig, to_input_record};
 use tokio::time::Instant;
 
-use super::compaction::is_intact;
+use super::Stop;
 use crate::error::ApiError;
 use crate::json::{number, object, text};
-use crate::limits::may_be_compacted;
-use crate::select::missing_topic;
-use crate::select::{consumer_config, partitions_of};
+use crate::select::views::AwaitedViews;
+use crate::select::{consumer_config, missing_topic, partitions_of};
 use crate::server::Server;
+use crate::views::offsets::{self, Offsets};
+use crate::views::{ReadPoint, ReadPoints};
 
 /// How long a poll or a fetch waits. All records already exist, so a longer wait would only delay
 /// the end of a topic.
@@ -40,7 +41,7 @@ const WAIT: Duration = Duration::from_millis(10);
 const POLL_RECORDS: usize = 8192;
 /// How long a scan must be stalled before it checks whether its topic still exists.
 const DELETION_CHECK_DELAY: Duration = Duration::from_secs(1);
-/// How often a partition's end can move before the scan fails.
+/// How often a table's end can move before the scan fails.
 const EXTENSIONS_MAX: u32 = 4;
 
 /// How far a scan has progressed. It counts offsets, some of which may not hold a record.
@@ -50,49 +51,65 @@ pub(crate) struct ScanProgress {
     pub total: i64,
 }
 
+/// What a query reads next.
+pub(super) enum Part {
+    /// The rows of the view that has this topic.
+    Stored(String, ViewRows),
+    /// The records that [`Scan::poll`] returns for these topics.
+    Topics(Vec<String>),
+}
+
 pub(super) struct Scan {
     consumer: Consumer,
     admin: Admin,
-    current: Topic,
-    remaining: VecDeque<Topic>,
-    total: i64,
+    views: AwaitedViews,
+    points: ReadPoints,
+    point: ReadPoint,
+    current: Vec<Topic>,
+    /// How often the ends of the current topics have moved.
+    extensions: u32,
+    remaining: VecDeque<Vec<Topic>>,
+    /// The number of offsets that have been passed.
+    read: i64,
     /// The time spent polling since a position last advanced.
     stalled_for: Duration,
     /// `default.api.timeout.ms`.
     stall_timeout: Duration,
 }
 
-#[derive(Default)]
 struct Topic {
     name: String,
     /// Whether the query reads the topic as a table.
     is_table: bool,
     is_read_first: bool,
-    /// Looked up when it is first needed.
-    may_be_compacted: Option<bool>,
+    /// Whether the view's state replaces the topic.
+    is_stored: bool,
     /// The offsets that are still to be read, indexed by partition.
     unread: Vec<(TopicPartition, Unread)>,
 }
 
 /// The remaining offsets of a partition.
-#[derive(Default)]
 struct Unread {
     start: i64,
     end: i64,
-    /// Whether an offset had no record since `end` was set.
-    has_gaps: bool,
-    extensions: u32,
-    /// The end before the last extension.
-    previous_end: Option<i64>,
+    /// The highest end that the query's conditions allow.
+    end_max: i64,
+    /// The partition must be read up to this offset, unless it has no records from `end` to there.
+    horizon: i64,
+    /// The offset of the first record at or after `end`, if it has been found.
+    next_record: Option<i64>,
 }
 
 impl Scan {
-    /// Fixes the offsets that the scan reads.
+    /// Fixes the offsets that the scan reads. The state of a view can replace a `loadable` topic.
     pub async fn open(
         server: &Server,
         inputs: &[InputTopic],
-        ranges: &BTreeMap<String, ScanRange>,
+        loadable: &[&str],
+        ranges: BTreeMap<String, ScanRange>,
         config: &StreamsConfig,
+        views: &AwaitedViews,
+        points: ReadPoints,
     ) -> Result<Self, ApiError> {
         let config = consumer_config(server, config)?;
         let stall_timeout = config.client.api_timeout;
@@ -102,42 +119,51 @@ impl Scan {
             fetch_wait_max: WAIT,
             ..config
         })?;
+        let point = views.read_point(&points, Offsets::new()).await?;
+        let is_stored = |name: &str| loadable.contains(&name) && point.rows(name).is_some();
         let mut partitions = Vec::new();
-        for InputTopic { name, .. } in inputs {
+        for InputTopic { name, .. } in inputs.iter().filter(|input| !is_stored(&input.name)) {
             let found = partitions_of(consumer.cluster(), name).await?;
             if found.is_empty() {
                 return Err(missing_topic(name));
             }
             partitions.extend(found);
         }
-        let image = consumer.cluster().metadata();
-        let offsets = offsets_to_read(&mut consumer, &partitions, ranges).await?;
-        consumer.assign(&partitions).await?;
-        for (partition, unread) in &offsets {
-            consumer.seek_in_topic(partition, image.topic_id(&partition.topic), unread.start)?;
-        }
-        consumer.pause(&partitions)?;
+        let mut unread = start(&mut consumer, &partitions, &ranges).await?;
+        let ends = unread.iter().filter(|(key, _)| point.ends(&key.topic).is_none());
+        views.add_seen(ends.map(|(key, unread)| (key.clone(), unread.end)).collect());
         let topic = |input: &InputTopic| Topic {
             name: input.name.clone(),
             is_table: input.is_table,
             is_read_first: input.is_read_first,
-            may_be_compacted: None,
-            unread: offsets
-                .iter()
-                .filter(|(partition, _)| *partition.topic == input.name)
-                .map(|(partition, unread)| {
-                    (partition.clone(), Unread::new(unread.start, unread.end))
-                })
-                .collect(),
+            is_stored: is_stored(&input.name),
+            unread: unread.extract_if(.., |key, _| *key.topic == input.name).collect(),
         };
         let mut topics: Vec<_> = inputs.iter().map(topic).collect();
-        topics.sort_by_key(|topic| (!topic.is_read_first, topic.unread_count()));
+        set_ends(&server.admin, topics.iter_mut(), |topic| point.ends(topic)).await?;
+        let marked_count = |topic: &Topic| {
+            let ends = point.ends(&topic.name).filter(|_| topic.is_stored);
+            ends.map_or(0, |ends| ends.iter().map(|(_, end)| end).sum())
+        };
+        topics.sort_by_key(|topic| {
+            (!topic.is_read_first, topic.unread_count() + marked_count(topic))
+        });
+        let must_agree = |topic: &mut Topic| {
+            topic.is_table && !topic.is_stored && point.frontier().contains_key(&topic.name[..])
+        };
+        let mut remaining = VecDeque::from([topics.extract_if(.., must_agree).collect::<Vec<_>>()]);
+        remaining.retain(|group| !group.is_empty());
+        remaining.extend(topics.into_iter().map(|topic| vec![topic]));
         Ok(Self {
             consumer,
             admin: server.admin.clone(),
-            current: Topic::default(),
-            total: topics.iter().map(Topic::unread_count).sum(),
-            remaining: topics.into(),
+            views: views.clone(),
+            points,
+            point,
+            current: Vec::new(),
+            extensions: 0,
+            remaining,
+            read: 0,
             stalled_for: Duration::ZERO,
             stall_timeout,
         })
@@ -146,24 +172,31 @@ impl Scan {
     /// Returns the partition count of each topic that has not been started.
     pub fn partition_counts(&self) -> impl Iterator<Item = (&str, i32)> {
         let count = |topic: &Topic| i32::try_from(topic.unread.len()).unwrap_or(i32::MAX);
-        self.remaining.iter().map(move |topic| (&topic.name[..], count(topic)))
+        self.remaining.iter().flatten().map(move |topic| (&topic.name[..], count(topic)))
     }
 
-    /// Starts reading the next topic and returns its name, or `None` after the last topic.
-    pub fn next_topic(&mut self) -> Result<Option<String>, String> {
-        let Some(topic) = self.remaining.pop_front() else { return Ok(None) };
-        let partitions: Vec<_> = topic.unfinished().cloned().collect();
-        self.consumer.resume(&partitions).map_err(|error| error.to_string())?;
-        self.current = topic;
-        Ok(Some(self.current.name.clone()))
+    /// Starts to read the next part of the input, or returns `None` after the last part.
+    pub fn next_part(&mut self) -> Result<Option<Part>, String> {
+        let Some(topics) = self.remaining.pop_front() else { return Ok(None) };
+        self.current = topics;
+        self.extensions = 0;
+        if let [Topic { name, is_stored: true, .. }] = &self.current[..] {
+            let rows = self
+                .point
+                .rows(name)
+                .ok_or_else(|| incomplete("A view has moved to another server"))?;
+            return Ok(Some(Part::Stored(name.clone(), rows.clone())));
+        }
+        self.resume().map_err(|error| error.to_string())?;
+        Ok(Some(Part::Topics(self.current.iter().map(|topic| topic.name.clone()).collect())))
     }
 
-    /// Returns the current topic's next records, which may be none, or `None` at its end.
-    pub async fn poll(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
-        let read_before = self.progress().read;
-        if self.current.unread_count() == 0 {
+    /// Returns the current topics' next records, which may be none, or `None` at their end.
+    pub async fn poll(&mut self) -> Result<Option<Vec<InputRecord>>, Stop> {
+        if self.unfinished().next().is_none() && !self.extend().await? {
             return Ok(None);
         }
+        let read_before = self.read;
         let started_at = Instant::now();
         let fetched = self.fetch().await;
         let records = fetched.map_err(|error| match error {
@@ -171,16 +204,9 @@ impl Scan {
             _ => self.failure(error),
         })?;
         if let Some(gap) = self.consumer.take_discontinuities().first() {
-            return Err(incomplete(gap));
+            return Err(incomplete(gap).into());
         }
-        if self.current.unread.iter().any(|(_, unread)| unread.extensions > EXTENSIONS_MAX) {
-            return Err(self.failure(
-                "compaction keeps removing records before the query reads them, so rows could be \
-                 missing. Run the query again, or set the topic's min.compaction.lag.ms above the \
-                 query's duration.",
-            ));
-        }
-        if self.progress().read > read_before {
+        if self.read > read_before {
             self.stalled_for = Duration::ZERO;
         } else {
             self.stalled_for += started_at.elapsed();
@@ -190,82 +216,115 @@ impl Scan {
     }
 
     pub fn progress(&self) -> ScanProgress {
-        let topics = self.remaining.iter().chain([&self.current]);
-        let unread: i64 = topics.map(Topic::unread_count).sum();
-        ScanProgress { read: self.total - unread, total: self.total }
+        let topics = self.remaining.iter().flatten().chain(&self.current);
+        ScanProgress {
+            read: self.read,
+            total: self.read + topics.map(Topic::unread_count).sum::<i64>(),
+        }
+    }
+
+    fn unfinished(&self) -> impl Iterator<Item = &TopicPartition> {
+        let partitions = self.current.iter().flat_map(|topic| &topic.unread);
+        partitions.filter(|(_, unread)| !unread.is_finished()).map(|(partition, _)| partition)
+    }
+
+    fn resume(&mut self) -> Result<(), ottla_client::Error> {
+        let partitions: Vec<_> = self.unfinished().cloned().collect();
+        self.consumer.resume(&partitions)
     }
 
     async fn fetch(&mut self) -> Result<Vec<InputRecord>, ottla_client::Error> {
         let records = self.consumer.poll(WAIT).await?;
         let mut records: Vec<_> = records.into_iter().map(to_input_record).collect();
-        for (partition, unread) in &mut self.current.unread {
-            if unread.is_empty() {
-                continue;
-            }
-            let position = self.consumer.position(partition).await?;
-            if position < unread.start {
-                let partition = partition.clone();
-                return Err(ottla_client::Error::Truncated { partition, offset: unread.start });
-            }
-            let own = records.iter().filter(|record| record.partition == partition.partition);
-            let offsets: Vec<_> = if self.current.is_table && position > unread.start {
-                own.map(|record| record.offset).collect()
-            } else {
-                Vec::new()
-            };
-            unread.advance(position, &offsets);
-            while self.current.is_table && unread.needs_extension() {
-                let ends = self.consumer.end_offsets(std::slice::from_ref(partition)).await?;
-                let Some((_, end)) = ends.into_iter().find(|(_, end)| *end > unread.end) else {
-                    break;
-                };
-                if self.current.may_be_compacted.is_none() {
-                    self.current.may_be_compacted =
-                        Some(may_be_compacted(&self.admin, &self.current.name).await);
+        for Topic { is_table, unread, .. } in &mut self.current {
+            for (partition, unread) in unread.iter_mut().filter(|(_, unread)| !unread.is_finished())
+            {
+                let mut position = self.consumer.position(partition).await?;
+                if position < unread.start {
+                    let partition = partition.clone();
+                    return Err(ottla_client::Error::Truncated { partition, offset: unread.start });
                 }
-                if self.current.may_be_compacted == Some(false) {
-                    break;
+                if *is_table {
+                    unread.horizon = self.consumer.compaction_horizon(partition);
                 }
-                if let Some(start) = unread.previous_end
-                    && is_intact(self.consumer.cluster(), partition, start..unread.end).await?
-                {
-                    break;
+                if position > unread.end {
+                    let is_beyond = |record: &mut InputRecord| {
+                        record.offset >= unread.end
+                            && record.partition == partition.partition
+                            && record.topic == partition.topic
+                    };
+                    unread.next_record =
+                        records.extract_if(.., is_beyond).map(|one| one.offset).min();
+                    if let Some(offset) = unread.next_record {
+                        self.consumer.seek(partition, offset)?;
+                        position = offset;
+                    }
                 }
-                self.total += end - unread.end;
-                unread.extend_to(end);
-                unread.advance(position, &offsets);
-            }
-            if position > unread.end {
-                records.retain(|record| {
-                    record.partition != partition.partition || record.offset < unread.end
-                });
-            }
-            if unread.is_empty() {
-                self.consumer.pause(std::slice::from_ref(partition))?;
+                self.read += (position.min(unread.end) - unread.start).max(0);
+                unread.start = position;
+                if unread.is_finished() {
+                    self.consumer.pause(std::slice::from_ref(partition))?;
+                }
             }
         }
         Ok(records)
     }
 
+    /// Moves the ends of the current tables behind their horizons. Returns false if they already are.
+    async fn extend(&mut self) -> Result<bool, Stop> {
+        let partitions = self.current.iter().flat_map(|topic| &topic.unread);
+        let short = partitions.filter(|(_, unread)| unread.start < unread.horizon);
+        let horizons: Offsets = short.map(|(key, unread)| (key.clone(), unread.horizon)).collect();
+        if horizons.is_empty() {
+            return Ok(false);
+        }
+        self.extensions += 1;
+        if self.extensions > EXTENSIONS_MAX {
+            let cause = "compaction keeps removing records before the query reads them, so rows could be \
+                 missing. Run the query again, or set the topic's min.compaction.lag.ms above the \
+                 query's duration.";
+            return Err(self.failure(cause).into());
+        }
+        if self.point.frontier().contains_key(&self.current[0].name[..]) {
+            self.point = self.views.read_point(&self.points, horizons.clone()).await?;
+            let topics = self.current.iter_mut().chain(self.remaining.iter_mut().flatten());
+            let ends = |topic: &str| self.point.frontier().get(topic);
+            set_ends(&self.admin, topics, ends).await.map_err(ApiError::from)?;
+        }
+        // No view determines the other ends, or it has just been paused.
+        let frontier = self.point.frontier();
+        for topic in self.current.iter_mut().filter(|topic| !frontier.contains_key(&topic.name[..]))
+        {
+            for (partition, unread) in &mut topic.unread {
+                unread.set_end(unread.end.max(unread.horizon));
+                self.views.add_seen([(partition.clone(), unread.end)].into());
+            }
+        }
+        self.resume().map_err(|error| error.to_string())?;
+        Ok(true)
+    }
+
     fn check_stall(&self) -> Result<(), String> {
+        let Some(partition) = self.unfinished().next() else { return Ok(()) };
         if self.stalled_for >= DELETION_CHECK_DELAY
-            && self.consumer.cluster().metadata().topic(&self.current.name).is_none()
+            && self.consumer.cluster().metadata().topic(&partition.topic).is_none()
         {
             return Err(self.failure("the topic was deleted, so the result is incomplete"));
         }
-        match self.current.unfinished().next() {
-            Some(partition) if self.stalled_for >= self.stall_timeout => Err(self.failure(format!(
+        if self.stalled_for >= self.stall_timeout {
+            return Err(self.failure(format!(
                 "partition {} returned no records for {} ms (default.api.timeout.ms). Check that \
                  its leader is available.",
                 partition.partition,
                 self.stall_timeout.as_millis()
-            ))),
-            _ => Ok(()),
+            )));
         }
+        Ok(())
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> String {
-        format!("Cannot read topic '{}' to its end: {cause}", self.current.name)
+        let topic = self.unfinished().next().map_or(&self.current[0].name[..], |key| &key.topic);
+        format!("Cannot read topic '{topic}' to its end: {cause}")
     }
 }
 
@@ -273,12 +332,17 @@ fn incomplete(cause: impl std::fmt::Display) -> String {
     format!("{cause}, so the result is incomplete. Run the query again.")
 }
 
-/// Returns the offsets in each partition that can contribute to the result.
-async fn offsets_to_read(
+/// Positions the consumer, with all partitions paused. Returns the offsets in each partition that can
+/// contribute to the result.
+async fn start(
     consumer: &mut Consumer,
     partitions: &[TopicPartition],
     ranges: &BTreeMap<String, ScanRange>,
-) -> Result<BTreeMap<TopicPartition, Range<i64>>, ottla_client::Error> {
+) -> Result<BTreeMap<TopicPartition, Unread>, ottla_client::Error> {
+    if partitions.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let image = consumer.cluster().metadata();
     let range_of = |partition: &TopicPartition| &ranges[&*partition.topic];
     let ends = BTreeMap::from_iter(consumer.end_offsets(partitions).await?);
     let mut starts = BTreeMap::from_iter(consumer.beginning_offsets(partitions).await?);
@@ -292,55 +356,61 @@ async fn offsets_to_read(
             starts.insert(partition, start);
         }
     }
-    let narrow = |(partition, end): (TopicPartition, i64)| {
+    consumer.assign(partitions).await?;
+    consumer.pause(partitions)?;
+    let mut unread = BTreeMap::new();
+    for (partition, end) in ends {
         let range = range_of(&partition);
-        let start = if range.includes_partition(partition.partition) {
-            starts[&partition].max(*range.offsets.start()).min(end)
-        } else {
-            end
-        };
-        let end = end.min(range.offsets.end().saturating_add(1)).max(start);
-        (partition, start..end)
-    };
-    Ok(ends.into_iter().map(narrow).collect())
+        let is_read = range.includes_partition(partition.partition);
+        let end_max = if is_read { range.offsets.end().saturating_add(1) } else { 0 };
+        let start = starts[&partition].max(*range.offsets.start());
+        consumer.seek_in_topic(&partition, image.topic_id(&partition.topic), start)?;
+        let end = end.min(end_max);
+        unread.insert(partition, Unread { start, end, end_max, horizon: 0, next_record: None });
+    }
+    Ok(unread)
+}
+
+/// Sets the ends of the topics for which `ends_of` has offsets.
+async fn set_ends<'a>(
+    admin: &Admin,
+    topics: impl Iterator<Item = &'a mut Topic>,
+    ends_of: impl Fn(&str) -> Option<&'a ottla_sql::cuts::Offsets>,
+) -> Result<(), ottla_client::Error> {
+    let mut unproven = Vec::new();
+    for topic in topics {
+        let Some(ends) = ends_of(&topic.name) else { continue };
+        for (partition, unread) in &mut topic.unread {
+            let known_end = unread.end;
+            unread.set_end(ends.get(partition.partition));
+            if unread.end > known_end {
+                unproven.push((partition.clone(), unread));
+            }
+        }
+    }
+    // A mark can be ahead of a topic that was truncated.
+    let ends = unproven.iter().map(|(partition, unread)| (partition.clone(), unread.end)).collect();
+    let ends = offsets::reachable(admin, &ends).await?;
+    for (partition, unread) in unproven {
+        unread.end = ends.get(&partition).copied().unwrap_or(unread.end);
+    }
+    Ok(())
 }
 
 impl Topic {
     fn unread_count(&self) -> i64 {
-        self.unread.iter().map(|(_, unread)| unread.end - unread.start).sum()
-    }
-
-    fn unfinished(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.unread.iter().filter(|(_, unread)| !unread.is_empty()).map(|(partition, _)| partition)
+        self.unread.iter().map(|(_, unread)| (unread.end - unread.start).max(0)).sum()
     }
 }
 
 impl Unread {
-    fn new(start: i64, end: i64) -> Self {
-        Self { start: start.min(end), end, ..Self::default() }
+    fn is_finished(&self) -> bool {
+        self.next_record.is_some() || self.start >= self.end.max(self.horizon)
     }
 
-    fn is_empty(&self) -> bool {
-        self.start == self.end
-    }
-
-    /// Moves to the consumer's position, given the offsets of the records that it returned.
-    fn advance(&mut self, position: i64, offsets: &[i64]) {
-        let passed = self.start..position.min(self.end);
-        self.start = passed.end;
-        self.has_gaps |=
-            !offsets.iter().copied().filter(|offset| passed.contains(offset)).eq(passed.clone());
-    }
-
-    fn needs_extension(&self) -> bool {
-        self.is_empty() && self.has_gaps
-    }
-
-    fn extend_to(&mut self, end: i64) {
-        self.previous_end = Some(self.end);
-        self.end = end;
-        self.has_gaps = false;
-        self.extensions += 1;
+    fn set_end(&mut self, end: i64) {
+        self.end = end.min(self.end_max);
+        self.next_record.take_if(|offset| *offset < self.end);
     }
 }
 
@@ -353,22 +423,5 @@ impl ScanProgress {
             ("recordsRead", number(read)),
             ("recordsTotal", number(total)),
         ])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn partition_is_extended_until_a_range_has_no_gaps() {
-        let mut unread = Unread::new(0, 3);
-        unread.advance(2, &[1]);
-        assert!(!unread.needs_extension());
-        unread.advance(7, &[2, 3, 4, 6]);
-        assert!(unread.needs_extension());
-        unread.extend_to(5);
-        unread.advance(7, &[2, 3, 4, 6]);
-        assert!(unread.is_empty() && !unread.needs_extension());
     }
 }

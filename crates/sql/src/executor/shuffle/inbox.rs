@@ -45,7 +45,8 @@ struct Channel {
 pub(in crate::executor) struct Received {
     pub records: usize,
     pub has_rows: bool,
-    pub has_barrier: bool,
+    /// The numbers of the barriers.
+    pub barriers: Vec<i64>,
     /// Whether a sender of these rows has more input waiting.
     pub has_backlog: bool,
 }
@@ -124,7 +125,7 @@ impl Inbox {
                 Body::Heartbeat { progress, .. } => progress.known_at,
                 Body::Rows { rows: [], .. } => now,
                 Body::Rows { known_at, .. } => known_at,
-                Body::Barrier => i64::MIN,
+                Body::Barrier(_) => i64::MIN,
             });
             match body {
                 Body::Heartbeat { senders, progress } => {
@@ -135,12 +136,12 @@ impl Inbox {
                         .insert(sender, Heartbeat { progress, sent_at: record.timestamp });
                     has_heartbeats = true;
                 }
-                Body::Barrier => {
+                Body::Barrier(number) => {
                     self.deliver(std::mem::take(&mut has_heartbeats), dataflow, host)?;
                     if dataflow.flush(host)? || dataflow.has_deferred() {
                         break;
                     }
-                    received.has_barrier = true;
+                    received.barriers.push(number);
                 }
                 Body::Rows { rows: [], .. } => {}
                 Body::Rows { known_at, .. } if dataflow.must_wait(shuffle, known_at) => break,

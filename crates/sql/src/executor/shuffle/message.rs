@@ -1,15 +1,16 @@
 //! The value of a record in a repartition topic. The record has no key.
 //!
 //! ```text
-//! message   = version:u8 (1)  shuffle:u16  sender:i32  (0:u8 rows | 1:u8 heartbeat | 2:u8)
+//! message   = version:u8 (1)  shuffle:u16  sender:i32  (0:u8 rows | 1:u8 heartbeat | 2:u8 barrier)
 //! rows      = sequence:i64  known_at:i64  has_backlog:u8  row*
 //! row       = weight:varint  time:varint  length:u32  values, as Batch::write_row encodes them
 //! heartbeat = senders:i32  watermark:i64  is_idle:u8  complete_at:i64  known_at:i64
 //!             session_lag_ms:i64, unless it is zero
+//! barrier   = number:i64, unless it is zero
 //! ```
 //!
 //! Numbers of a fixed size are big-endian. A `rows` message without a row is a receiver's request
-//! for heartbeats. A message of type 2 is a [`barrier`], which only the topics of views have.
+//! for heartbeats. Only the topics of views have [barriers](barrier).
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -47,13 +48,18 @@ pub(super) enum Body<'a> {
         senders: i32,
         progress: Progress,
     },
-    Barrier,
+    Barrier(i64),
 }
 
 /// Returns the value of a record that a task consumes only when it has no work left. Once the
 /// task has committed an offset after that record, all earlier rows have had their full effect.
 pub fn barrier() -> Bytes {
-    Message { shuffle: 0, sender: 0, body: Body::Barrier }.encode()
+    numbered_barrier(0)
+}
+
+/// Returns a [`barrier`] that its sender can recognize.
+pub(in crate::executor) fn numbered_barrier(number: i64) -> Bytes {
+    Message { shuffle: 0, sender: 0, body: Body::Barrier(number) }.encode()
 }
 
 impl<'a> Message<'a> {
@@ -70,7 +76,12 @@ impl<'a> Message<'a> {
                 out.put_u8(has_backlog.into());
                 out.put_slice(rows);
             }
-            Body::Barrier => out.put_u8(BARRIER),
+            Body::Barrier(number) => {
+                out.put_u8(BARRIER);
+                if number != 0 {
+                    out.put_i64(number);
+                }
+            }
             Body::Heartbeat { senders, progress } => {
                 out.put_u8(HEARTBEAT);
                 out.put_i32(senders);
@@ -109,7 +120,8 @@ impl<'a> Message<'a> {
                     session_lag_ms: if bytes.is_empty() { 0 } else { bytes.try_get_i64().ok()? },
                 },
             },
-            BARRIER => Body::Barrier,
+            BARRIER if bytes.is_empty() => Body::Barrier(0),
+            BARRIER => Body::Barrier(bytes.try_get_i64().ok()?),
             _ => return None,
         };
         Some(Self { shuffle, sender, body })

@@ -16,6 +16,7 @@ mod outbox;
 pub(super) use demand::Demand;
 pub(super) use inbox::Inbox;
 pub use message::barrier;
+pub(super) use message::numbered_barrier;
 pub(super) use outbox::Outbox;
 
 /// The state key of a task's last sequence number. With a partition appended as four big-endian

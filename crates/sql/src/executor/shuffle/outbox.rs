@@ -9,6 +9,7 @@ use ottla_streams_core::task::batch::{BatchContext, OutputRecord};
 use super::message::{Body, Message, write_row};
 use super::{Demand, SEQUENCE_KEY};
 use crate::batch::Batch;
+use crate::executor::Steps;
 use crate::executor::dataflow::Dataflow;
 use crate::executor::distribution::partition_for;
 use crate::executor::physical::{Content, PhysicalPlan, Stage};
@@ -45,6 +46,8 @@ pub(in crate::executor) struct Outbox {
     /// The number of senders in those heartbeats.
     sent_senders: i32,
     demand: Arc<Demand>,
+    /// Set if the view advances in steps. Its source tasks then pass their rows on in memory.
+    steps: Option<Steps>,
 }
 
 impl Outbox {
@@ -53,6 +56,7 @@ impl Outbox {
         stage: Stage,
         outputs: BTreeMap<usize, usize>,
         demand: Arc<Demand>,
+        steps: Option<Steps>,
     ) -> Self {
         Self {
             plan,
@@ -66,6 +70,7 @@ impl Outbox {
             sent_progress: Vec::new(),
             sent_senders: 0,
             demand,
+            steps,
         }
     }
 
@@ -252,11 +257,22 @@ impl Outbox {
         body: Body<'_>,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
+        let has_rows = matches!(body, Body::Rows { .. });
+        let message = Message { shuffle, sender: context.partition(), body }.encode();
+        match &self.steps {
+            Some(steps) if self.stage == Stage::Main => steps.lock().on_shuffled(),
+            Some(steps) => {
+                let is_handed = steps.lock().hand(receiver, message);
+                assert!(is_handed || !has_rows, "a view reads only while all of its tasks run");
+                return Ok(());
+            }
+            None => {}
+        }
         let record = OutputRecord {
             partition: Some(receiver),
             partition_by: None,
             key: None,
-            value: Some(Message { shuffle, sender: context.partition(), body }.encode()),
+            value: Some(message),
             timestamp: context.now(),
             headers: Vec::new(),
         };

@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use super::journal::RESERVED_PREFIX;
 use super::journal_format::RecordView;
-use super::{Confirmation, MESSAGE_BYTES_SETTING, OutputRecord};
+use super::{Confirmation, MESSAGE_BYTES_SETTING, OutputRecord, ReadPosition};
 use crate::error::{Error, Result};
 use crate::gate::GateRef;
 use crate::record::{RecordContext, RecordMetadata, check_timestamp};
-use crate::store::prefix_upper_bound;
+use crate::store::{StoreSnapshot, prefix_upper_bound};
 use crate::task::queue::RecordQueue;
 use crate::task::{InputRecord, Node, ProcessorContext, ProducerRecord, TaskState};
 
@@ -112,6 +112,18 @@ impl BatchContext<'_> {
         self.queues[self.queue(input)?].input.confirmation
     }
 
+    /// Returns how far the stage has consumed an input, if that is known. Not for use in
+    /// [`process`](super::BatchProcessor::process).
+    pub fn position(&self, input: usize) -> Option<ReadPosition> {
+        let fetched = self.queues[self.queue(input)?].input.fetched?;
+        Some(ReadPosition { offset: self.next_record(input).unwrap_or(fetched.offset), ..fetched })
+    }
+
+    /// Returns the offset of an input's first buffered record.
+    pub fn next_record(&self, input: usize) -> Option<i64> {
+        Some(self.queues[self.queue(input)?].buffered.front()?.offset)
+    }
+
     /// Returns the number of the stage's inputs.
     pub fn input_count(&self) -> usize {
         self.layout.inputs.len()
@@ -206,6 +218,12 @@ impl BatchContext<'_> {
         let now = self.now();
         self.state.record.get_or_insert_with(|| RecordContext::for_punctuation(now));
         ProcessorContext { nodes: self.nodes, state: self.state, node: self.layout.node }
+    }
+
+    /// Returns the committed rows of one of the stage's ordinary stores, if it is on disk.
+    pub fn snapshot(&mut self, store: &str) -> Result<Option<Arc<dyn StoreSnapshot>>> {
+        let (store, _) = self.stores().find_store(store)?;
+        Ok(self.state.stores[store].rows.snapshot())
     }
 
     /// Sends a record at once. Returns false if the topic's gate dropped it. Repartition topics have

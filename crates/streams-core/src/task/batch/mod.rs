@@ -11,6 +11,7 @@ mod run;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -75,6 +76,36 @@ pub trait BatchProcessor: Send {
     fn awaits_completeness(&self) -> bool {
         self.needs_completeness()
     }
+
+    /// Returns an output for which the next commit must find the end offsets of all partitions.
+    fn output_to_list(&self) -> Option<usize> {
+        None
+    }
+
+    /// Called when a transaction has been committed, and the stores have been written to disk.
+    fn committed(&mut self, _context: &mut BatchContext<'_>, _ends: &OutputEnds) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// The end offsets after a transaction, by topic and partition. They include the partitions that it
+/// wrote to, with its markers, and the [listed](BatchProcessor::output_to_list) ones.
+///
+/// An offset is [`UNKNOWN_END`] if the broker did not report it.
+pub type OutputEnds = BTreeMap<Arc<str>, BTreeMap<i32, i64>>;
+
+/// See [`OutputEnds`].
+pub const UNKNOWN_END: i64 = -1;
+
+/// How far an input partition has been read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadPosition {
+    /// The first offset that may have an unread record.
+    pub offset: i64,
+    /// The last stable offset at the last fetch.
+    pub end: Option<i64>,
+    /// Compaction may have removed a record that was passed, in favor of any before this offset.
+    pub compaction_horizon: i64,
 }
 
 /// The result of checking an input partition with its leader. Times are wall-clock times.

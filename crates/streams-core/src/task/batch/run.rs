@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{BatchContext, BatchProcessor, Confirmation, Journal, RECORDS_MAX, StageLayout};
+use super::{
+    BatchContext, BatchProcessor, Confirmation, Journal, OutputEnds, RECORDS_MAX, ReadPosition,
+    StageLayout,
+};
 use crate::error::Result;
 use crate::task::queue::RecordQueue;
 use crate::task::{InputRecord, ProducerRecord, Task};
@@ -40,6 +43,8 @@ pub(crate) struct InputState {
     /// The number of leading records that have been copied out of their fetch buffers.
     copied: usize,
     pub(super) confirmation: Option<Confirmation>,
+    /// The consumer's position, which follows the buffered records.
+    pub(super) fetched: Option<ReadPosition>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -106,6 +111,27 @@ impl Task {
             let complete_at = new.complete_at.max(old.complete_at);
             queue.input.confirmation = Some(Confirmation { complete_at, ..new });
         }
+    }
+
+    /// Sets the consumer's position in an input, after its records have been added.
+    pub fn set_fetched(&mut self, topic: &str, position: Option<ReadPosition>) {
+        for queue in self.queues.iter_mut().filter(|queue| *queue.topic == *topic) {
+            queue.input.fetched = position;
+        }
+    }
+
+    /// Returns a topic whose end offsets the commit that is being prepared must find.
+    pub fn topic_to_list(&self) -> Option<Arc<str>> {
+        self.stages.iter().find_map(|stage| {
+            Some(Arc::clone(&stage.layout.outputs[stage.processor.output_to_list()?].topic))
+        })
+    }
+
+    /// Tells the batch stages that a transaction is committed, and that the stores are on disk.
+    pub fn committed(&mut self, ends: &OutputEnds) -> Result<()> {
+        (0..self.stages.len()).try_for_each(|stage| {
+            self.call(stage, |processor, context| processor.committed(context, ends))
+        })
     }
 
     /// Returns true if the task can make progress without new records.

@@ -1,4 +1,4 @@
-//! Creates the topic in which a view's tasks count their failed rows.
+//! Creates the compacted topics of views that Kafka Streams does not manage.
 
 use ottla_client::Admin;
 use ottla_client::admin::NewTopic;
@@ -12,18 +12,21 @@ use crate::views::offsets;
 /// Only closed segments are compacted. Some managed clusters allow no smaller ones.
 const SEGMENT_BYTES: &str = "52428800";
 
-/// Creates the topic if the query has one, and it does not exist yet.
-pub(super) async fn create(admin: &Admin, query: &PersistentQuery) -> Result<()> {
+/// Creates the topic in which a query counts its failed rows, if it has one.
+pub(super) async fn create_failure_topic(admin: &Admin, query: &PersistentQuery) -> Result<()> {
     let Some(name) = &query.monitor.failure_topic else { return Ok(()) };
     let replicas = query.config.get("replication.factor").and_then(|text| text.parse().ok());
-    try_to_create(admin, name, replicas.filter(|replicas| *replicas > 0)).await.map_err(|error| {
-        let is_outage = error.code().is_none_or(|code| code.is_retriable());
-        let kind = if is_outage { ErrorKind::Timeout } else { ErrorKind::Streams };
-        Error::new(kind, format!("Cannot create the topic {name}: {error}"))
-    })
+    create_compacted(admin, name, replicas.filter(|replicas| *replicas > 0)).await.map_err(
+        |error| {
+            let is_outage = error.code().is_none_or(|code| code.is_retriable());
+            let kind = if is_outage { ErrorKind::Timeout } else { ErrorKind::Streams };
+            Error::new(kind, format!("Cannot create the topic {name}: {error}"))
+        },
+    )
 }
 
-async fn try_to_create(
+/// Creates a compacted topic with one partition, unless it exists.
+pub(crate) async fn create_compacted(
     admin: &Admin,
     name: &str,
     replicas: Option<i16>,
@@ -42,6 +45,6 @@ async fn try_to_create(
     };
     let replication = replicas.map_or(Replication::Default, |_| Replication::Requested);
     ottla_state_topic::create(admin, topic, replication).await?;
-    // The query's producer must not create the topic with the brokers' defaults.
+    // A producer must not create the topic with the brokers' defaults.
     offsets::partitions(admin, &[name]).await.map(drop)
 }

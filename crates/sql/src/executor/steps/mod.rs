@@ -1,0 +1,47 @@
+//! Runs a view whose tasks advance together from one cut to the next (ADR 16).
+//!
+//! All tasks of such a view run in one thread, which gives them their turns in order: first the source
+//! tasks, and then the stateful ones. They commit in the same order, in one transaction.
+
+mod held;
+mod inputs;
+mod stage;
+mod stepper;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::ViewRows;
+use crate::cuts::Mark;
+pub(super) use held::HeldChanges;
+pub(super) use stage::SteppedStage;
+pub(crate) use stepper::SteppedView;
+pub(super) use stepper::Stepper;
+
+/// The state that the tasks of a view share with each other and with their server.
+#[derive(Clone)]
+pub struct Steps(Arc<Mutex<Stepper>>);
+
+impl Steps {
+    pub(super) fn new(stepper: Stepper) -> Self {
+        Self(Arc::new(Mutex::new(stepper)))
+    }
+
+    /// Sets whether the view's topic may still have rows of a query that it replaces.
+    pub fn set_replacing(&self, is_replacing: bool) {
+        self.lock().set_replacing(is_replacing);
+    }
+
+    /// Returns the view's rows as of a recent mark, if this server runs the view.
+    pub fn rows_at(&self, mark: &Mark) -> Option<ViewRows> {
+        self.lock().rows_where(|own| own.ends() == mark.ends())
+    }
+
+    /// Returns the view's rows as of its last mark, if this server runs the view.
+    pub fn last_rows(&self) -> Option<ViewRows> {
+        self.lock().rows_where(|_| true)
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Stepper> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

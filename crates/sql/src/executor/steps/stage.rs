@@ -1,0 +1,285 @@
+//! Runs a stage of a view in a Kafka Streams task, as far as the view's current step allows.
+
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, OutputEnds};
+
+use super::Steps;
+use super::stepper::{Phase, TaskKey};
+use crate::executor::dataflow::Dataflow;
+use crate::executor::physical::Stage;
+use crate::executor::result::RESULT_STORE;
+use crate::executor::shuffle::numbered_barrier;
+use crate::executor::stage::{StageInput, StageOutput};
+
+pub(in crate::executor) struct SteppedStage {
+    steps: Steps,
+    stage: Stage,
+    input: StageInput,
+    dataflow: Dataflow,
+    output: StageOutput,
+    /// Set once the task is running.
+    task: Option<TaskKey>,
+    /// Whether an operator has results left to emit. The task takes no input until then, or its state
+    /// would grow with a backlog.
+    is_emitting: bool,
+}
+
+impl SteppedStage {
+    pub fn new(
+        steps: Steps,
+        stage: Stage,
+        input: StageInput,
+        dataflow: Dataflow,
+        output: StageOutput,
+    ) -> Self {
+        Self { steps, stage, input, dataflow, output, task: None, is_emitting: false }
+    }
+
+    fn task(&self) -> TaskKey {
+        self.task.expect("the task is running")
+    }
+
+    fn source_turn(&mut self, input: usize, context: &mut BatchContext<'_>) -> Result<()> {
+        let now = context.now();
+        let partition = context.partition();
+        let backlog = context.backlog(0);
+        if let StageInput::Topic(topic) = &mut self.input {
+            topic.tick(&|_| backlog, now, &mut self.dataflow);
+        }
+        let has_record = context.next_record(0).is_some();
+        let must_flush =
+            self.steps.lock().on_position((input, partition), context.position(0), has_record, now);
+        self.run(must_flush, context)?;
+        self.output.outbox.send_heartbeats(&self.dataflow, context)?;
+        let has_deferred = self.is_emitting || self.dataflow.has_deferred();
+        let count = context.partition_count(0)?;
+        self.steps.lock().on_source_turn(input, partition, count, has_deferred);
+        Ok(())
+    }
+
+    fn main_turn(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let partition = context.partition();
+        let (phase, time_ms) = {
+            let stepper = self.steps.lock();
+            (stepper.phase(), stepper.time_ms())
+        };
+        let _ = time_ms; // CLOCK
+        if !self.is_emitting {
+            self.receive_handed(context)?;
+        }
+        self.run(phase == Phase::Settling, context)?;
+        if let StageInput::Shuffles(inbox) = &self.input {
+            inbox.check_backlog(context);
+        }
+        let is_done = if phase == Phase::Publishing {
+            self.publish(context)?;
+            let is_published = self.output.held.as_ref().is_none_or(|held| held.is_empty());
+            self.is_emitting |= !is_published;
+            is_published
+        } else {
+            !self.is_emitting && !self.dataflow.has_deferred()
+        };
+        let mut stepper = self.steps.lock();
+        if let Some(round) = stepper.take_barrier(partition) {
+            context.send_to_peer(0, partition, numbered_barrier(round));
+            context.request_commit();
+        }
+        stepper.on_main_turn(partition, is_done, None); // CLOCK
+        Ok(())
+    }
+
+    fn receive_handed(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let partition = context.partition();
+        let messages = self.steps.lock().take_handed(partition);
+        if messages.is_empty() {
+            return Ok(());
+        }
+        let topic: Arc<str> = "".into();
+        let timestamp = context.now();
+        let to_record = |message| InputRecord {
+            topic: Arc::clone(&topic),
+            partition,
+            offset: -1,
+            timestamp,
+            key: None,
+            value: Some(message),
+            headers: Vec::new(),
+        };
+        let records: Vec<_> = messages.into_iter().map(to_record).collect();
+        let count = self.receive(&records, context)?;
+        assert_eq!(count, records.len(), "only a barrier waits");
+        Ok(())
+    }
+
+    fn receive(
+        &mut self,
+        records: &[InputRecord],
+        context: &mut BatchContext<'_>,
+    ) -> Result<usize> {
+        let StageInput::Shuffles(inbox) = &mut self.input else {
+            unreachable!("only the main stage receives rows")
+        };
+        let now = context.now();
+        let mut host = self.output.host(&[], context);
+        let received = inbox.receive(records, now, &mut self.dataflow, &mut host)?;
+        self.end_batch(context)?;
+        for round in received.barriers {
+            self.steps.lock().on_barrier(context.partition(), round);
+        }
+        Ok(received.records)
+    }
+
+    /// Lets the operators do the work that needs no input.
+    fn run(&mut self, flushes: bool, context: &mut BatchContext<'_>) -> Result<()> {
+        let mut host = self.output.host(&[], context);
+        self.is_emitting = if flushes {
+            self.dataflow.flush(&mut host)?
+        } else {
+            self.dataflow.advance(&mut host)?
+        };
+        self.end_batch(context)
+    }
+
+    fn end_batch(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        self.output.end_batch(&mut self.dataflow, context)?;
+        let held_bytes = self.output.held.as_ref().map_or(0, |held| held.memory_bytes());
+        if held_bytes > 2 * context.cache_bytes() {
+            self.store_held(context)?;
+        } else if held_bytes > context.cache_bytes() / 2 {
+            // The commit may be able to publish the changes, which is cheaper than storing them.
+            context.request_commit();
+        }
+        self.report_output();
+        Ok(())
+    }
+
+    fn report_output(&mut self) {
+        if std::mem::take(&mut self.output.has_uncommitted) {
+            self.steps.lock().on_output();
+        }
+    }
+
+    /// Writes some of the held changes to the view's topic.
+    fn publish(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let Some(held) = &mut self.output.held else { return Ok(()) };
+        for batch in held.take(context)? {
+            self.output.write(&batch, &[], context)?;
+        }
+        self.report_output();
+        Ok(())
+    }
+
+    fn store_held(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let Some(held) = &mut self.output.held else { return Ok(()) };
+        held.store(context)?.iter().try_for_each(|batch| self.output.write(batch, &[], context))
+    }
+}
+
+impl BatchProcessor for SteppedStage {
+    fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let task = match self.stage {
+            Stage::Source(input) => TaskKey::Source(input, context.partition()),
+            Stage::Main => TaskKey::Main(context.partition()),
+        };
+        self.steps.lock().add_task(task, context.now());
+        self.task = Some(task);
+        if let Some(held) = &mut self.output.held {
+            held.restore(context)?;
+        }
+        self.input.init(&mut self.dataflow, &mut self.output, context)
+    }
+
+    fn process(
+        &mut self,
+        context: &mut BatchContext<'_>,
+        input: usize,
+        records: &[InputRecord],
+    ) -> Result<usize> {
+        let TaskKey::Source(topic_index, partition) = self.task() else {
+            return if self.is_emitting { Ok(0) } else { self.receive(records, context) };
+        };
+        let limit = self.steps.lock().limit(topic_index, partition);
+        let (records, rest) = records.split_at(records.partition_point(|one| one.offset < limit));
+        let (Some(last), StageInput::Topic(topic)) = (records.last(), &mut self.input) else {
+            return Ok(0);
+        };
+        let now = context.now();
+        let backlog = context.backlog(input).map(|backlog| backlog + rest.len() as i64);
+        let mut host = self.output.host(records, context);
+        topic.read(records, backlog, now, &mut self.dataflow, &mut host)?;
+        context.set_partition_time(input, topic.time());
+        if let Some(failures) = &mut self.output.failures {
+            failures.on_consumed(input, records);
+        }
+        self.steps.lock().on_consumed(topic_index, partition, last.offset + 1);
+        self.end_batch(context)?;
+        Ok(records.len())
+    }
+
+    fn tick(&mut self, context: &mut BatchContext<'_>) -> Result<bool> {
+        let task = self.task();
+        // One more turn offers the blocked input again without a wait.
+        let was_emitting = self.is_emitting;
+        match task {
+            TaskKey::Source(input, _) => self.source_turn(input, context)?,
+            TaskKey::Main(_) => self.main_turn(context)?,
+        }
+        let mut stepper = self.steps.lock();
+        stepper.end_turn(task, context.now());
+        if stepper.needs_commit() {
+            context.request_commit();
+        }
+        Ok(self.is_emitting || was_emitting || stepper.has_news())
+    }
+
+    fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        if self.stage == Stage::Main {
+            self.receive_handed(context)?;
+        }
+        let has_more = self.dataflow.save(&mut self.output.host(&[], context))?;
+        self.is_emitting |= has_more;
+        let is_consistent = !has_more
+            && !self.dataflow.has_deferred()
+            && self.output.held.as_ref().is_some_and(|held| !held.has_stored())
+            && self.steps.lock().may_publish_between_cuts();
+        if is_consistent {
+            self.publish(context)?;
+        }
+        self.store_held(context)?;
+        if let Some(failures) = &mut self.output.failures {
+            failures.save(context)?;
+        }
+        self.output.outbox.commit(context)?;
+        self.output.has_uncommitted = false;
+        match &mut self.input {
+            StageInput::Shuffles(inbox) => inbox.save(context),
+            StageInput::Topic(_) => Ok(()),
+        }
+    }
+
+    fn has_deferred(&self) -> bool {
+        self.steps.lock().is_busy()
+    }
+
+    fn output_to_list(&self) -> Option<usize> {
+        let (_, output) = self.output.result.as_ref()?;
+        self.steps.lock().needs_listing().then_some(*output)
+    }
+
+    fn committed(&mut self, context: &mut BatchContext<'_>, ends: &OutputEnds) -> Result<()> {
+        let rows = if self.output.held.is_some() { context.snapshot(RESULT_STORE)? } else { None };
+        self.steps.lock().on_committed(self.task(), rows, ends, context.now());
+        Ok(())
+    }
+}
+
+impl Drop for SteppedStage {
+    fn drop(&mut self) {
+        if let Some(task) = self.task {
+            self.steps.lock().remove_task(task);
+        }
+    }
+}
