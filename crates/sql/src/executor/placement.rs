@@ -169,9 +169,13 @@ impl<'a> Placement<'a> {
             Operation::Over(spec) => {
                 self.per_partition(node, &spec.partition, |input| over::over(spec, input, node))
             }
-            Operation::Analytic(spec) => self.per_partition(node, &spec.partition, |input| {
-                analytic::analytic(spec, input, node)
-            }),
+            Operation::Analytic(spec) => {
+                let operator = match self.plan.mode {
+                    QueryMode::OneTime => analytic::analytic,
+                    QueryMode::Persistent | QueryMode::Push => analytic::changing_partitions,
+                };
+                self.per_partition(node, &spec.partition, |input| operator(spec, input, node))
+            }
         }
     }
 

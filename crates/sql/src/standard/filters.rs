@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::expressions::{columns_of, compare_with, integer, replace_columns, volatile_function};
 use super::graph::{ColumnId, Graph, Relation, RelationId, Role, Step};
+use super::plan::{Analytic, AnalyticCall, AnalyticFunction, Rank};
 use super::unsupported;
 use crate::error::Result;
-use crate::parser::syntax::{Comparison, Expr, JoinType, WindowKind};
+use crate::parser::syntax::{Comparison, Expr, JoinType, WindowFrame, WindowKind};
 
-/// Fails if a continuous query sorts and numbers rows without a limit.
+/// Fails if a query that follows the watermark numbers rows without a limit.
 pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
     let is_continuous = graph.is_continuous();
     let is_relational = graph.is_relational();
@@ -66,7 +67,9 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
                     filters.retain(|term| {
                         range(term, *number).is_none_or(|(low, high)| low > 1 || high < limit)
                     });
-                } else if is_continuous && !(is_relational && rank.order.is_empty()) {
+                } else if is_continuous && is_relational && !rank.order.is_empty() {
+                    *step = number_all_rows(rank, *number);
+                } else if is_continuous && !is_relational {
                     let hint =
                         "Select it as rn in a subquery, and add WHERE rn <= N to the outer query.";
                     return unsupported(
@@ -80,6 +83,22 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
         }
     }
     Ok(())
+}
+
+/// Returns the step for a sorted `ROW_NUMBER` without a limit, in which one change can renumber a
+/// whole partition.
+fn number_all_rows(rank: &Rank, number: ColumnId) -> Step {
+    let call = AnalyticCall {
+        function: AnalyticFunction::RowNumber,
+        frame: WindowFrame::DEFAULT,
+        text: "ROW_NUMBER()".to_owned(),
+    };
+    let analytic = Analytic {
+        partition: rank.partition.clone(),
+        order: rank.order.clone(),
+        calls: vec![call],
+    };
+    Step::Analytic { analytic, results: vec![number] }
 }
 
 /// Moves the terms that read only the input's columns to the input.

@@ -19,8 +19,8 @@ const ALTERNATIVES_MAX: usize = 16;
 /// The values that identify the rows of a relation.
 #[derive(Clone, Default)]
 pub(super) struct Keys {
-    /// The possible keys in order of preference. Only a top-N introduces a second one, which
-    /// applies if the row number is not selected.
+    /// The possible keys in order of preference. Only `ROW_NUMBER` introduces a second one,
+    /// because a key with the row number applies only if that number is selected.
     pub alternatives: Vec<Vec<ColumnId>>,
     /// The possible keys of a stream that can also be created as a table, because no key repeats.
     unique: Vec<Vec<ColumnId>>,
@@ -98,11 +98,9 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
             Step::Scan(source, columns) => scan_keys(source, columns),
             // The rows of a one-time query never change, so nothing else needs to identify them.
             _ if !graph.is_continuous() => Keys::default(),
-            Step::SingleRow
-            | Step::Union(_)
-            | Step::WorkingTable(_)
-            | Step::Recursion { .. }
-            | Step::Analytic { .. } => Keys::default(),
+            Step::SingleRow | Step::Union(_) | Step::WorkingTable(_) | Step::Recursion { .. } => {
+                Keys::default()
+            }
             Step::Reference(renamed) => reference_keys(graph, relation, renamed, input(0)),
             Step::TableFunctions(_) if relation.kind == SourceKind::Table => Keys::default(),
             Step::Windows { windows, bounds, .. } if relation.kind == SourceKind::Table => {
@@ -139,6 +137,16 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
                     );
                 }
                 input(0).grouped(relation, &rank.partition, alternatives)
+            }
+            Step::Analytic { analytic, results } => {
+                let mut alternatives = match graph.relations[relation.inputs[0]].kind {
+                    SourceKind::Table => input(0).alternatives.clone(),
+                    SourceKind::Stream => Vec::new(),
+                };
+                let numbers =
+                    results.iter().filter(|id| graph.columns[**id].role == Role::RowNumber);
+                alternatives.extend(numbers.map(|id| [&analytic.partition[..], &[*id]].concat()));
+                input(0).with_alternatives(alternatives)
             }
             Step::Over { over, .. } => input(0).with_alternatives(vec![over.partition.clone()]),
         };

@@ -182,6 +182,7 @@ fn set_kind(graph: &mut Graph<'_>, id: RelationId) {
         Step::Join(join) if join.method != JoinMethod::Changes => false,
         Step::Join(join) if join.kind != JoinType::Inner => true,
         Step::Rank { time, .. } => time.is_none(),
+        Step::Analytic { .. } if graph.is_continuous() => true,
         _ => inputs().any(|input| input.retracts),
     };
     let relation = &mut graph.relations[id];

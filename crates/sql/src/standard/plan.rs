@@ -291,7 +291,8 @@ pub enum OverCall {
     Lag { value: usize, offset: usize, default: Option<usize> },
 }
 
-/// Appends a column for each call, once all rows are known. Only a one-time query has it.
+/// Appends a column for each call, which can depend on all rows of the partition. In a view, any
+/// change of a partition can therefore retract its rows.
 #[derive(Clone)]
 pub struct Analytic {
     pub partition: Vec<usize>,

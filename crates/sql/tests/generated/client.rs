@@ -14,7 +14,7 @@ use crate::simulation::{QUIET_ROUNDS, ROUND_MS, START_MS, bursts, phases};
 use crate::topics::{Partition, Topics};
 
 /// The next offset to read from each partition.
-type Positions = BTreeMap<Partition, usize>;
+pub type Positions = BTreeMap<Partition, usize>;
 
 pub fn check_one_time(deployment: &Deployment<'_>) -> Outcome<()> {
     let case = deployment.case;
@@ -131,7 +131,8 @@ fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuer
     Ok((query, positions))
 }
 
-fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
+/// Plans a query that reads its topics from the beginning.
+pub fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
     // Without stores, every query reads its topics.
     let select = parse_select(engine, text)?;
     let plan = engine.plan_select(&select, Language::Postgresql, ViewStores::Unavailable)?;

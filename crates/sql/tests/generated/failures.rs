@@ -48,7 +48,7 @@ impl Model {
 type Case = (&'static str, fn(&Model) -> usize);
 
 /// Queries with the number of their failed rows.
-const CASES: [Case; 8] = [
+const CASES: [Case; 10] = [
     ("SELECT 6 / v AS q FROM s", |model| count(&model.s, |v| v == 0)),
     ("SELECT SUM(6 / v) AS q FROM s", |model| count(&model.s, |v| v == 0)),
     ("SELECT 6 / v AS q FROM a", |model| count(model.a.values(), |v| v == 0)),
@@ -60,6 +60,14 @@ const CASES: [Case; 8] = [
     }),
     ("SELECT a.v FROM a LEFT JOIN b ON 6 / (a.v + b.v) > 0", Model::opposite_pairs),
     ("SELECT 6 / (a.v + b.v) AS q FROM a, b", Model::opposite_pairs),
+    (
+        "SELECT LENGTH(JSON_OBJECT_AGG(NULLIF(v, 0), 1) OVER (PARTITION BY v)::TEXT) AS q FROM a",
+        |model| count(model.a.values(), |v| v == 0),
+    ),
+    ("SELECT 6 / (RANK() OVER (ORDER BY v) - 1) AS q FROM s", |model| {
+        let lowest = model.s.iter().flatten().min();
+        count(&model.s, |v| Some(&v) == lowest)
+    }),
 ];
 
 fn engine() -> Outcome<Engine> {

@@ -5,6 +5,7 @@
 //! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
 mod client;
+mod comparison;
 mod cut_log;
 mod deployment;
 mod failures;
@@ -16,6 +17,7 @@ mod states;
 mod stores;
 mod topics;
 mod transfers;
+mod window_functions;
 mod worker;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -60,6 +60,7 @@ impl Relational<'_> {
             match self.rng.below(8) {
                 0 => self.distinct_on(&mut query),
                 1 | 2 => self.grouping_sets(&mut query),
+                3 | 4 => self.window_functions(&mut query),
                 _ => {}
             }
         }
@@ -82,6 +83,59 @@ impl Relational<'_> {
             ),
         );
         query.text = format!("SELECT {columns}{} FROM {first}", either("", ", 0 AS ROWTIME"));
+    }
+
+    /// Appends the results of calls with `OVER` to a query's columns.
+    fn window_functions(&self, query: &mut Relation) {
+        let width = query.columns.len();
+        let mut items: Vec<_> = (0..width).map(column_name).collect();
+        // Two calls could number equal rows in different orders.
+        let positional = self.rng.index(2);
+        for index in 0..=self.rng.index(2) {
+            let (call, column) = self.window_call(&query.columns[..width], index == positional);
+            items.push(format!("{call} AS {}", column_name(items.len())));
+            query.columns.push(column);
+        }
+        let time = either("", ", 0 AS ROWTIME");
+        query.text = format!("SELECT {}{time} FROM ({}) D", list(items), query.text);
+    }
+
+    /// Returns a call and its column. If the call depends on the positions of rows, it orders by all
+    /// columns, so that only equal rows tie.
+    fn window_call(&self, columns: &[Column], is_positional: bool) -> (String, Column) {
+        let width = columns.len();
+        let partition = self.rng.sample(0..width, self.rng.pick(&[0, 1, 1, 2]));
+        let order = self.rng.sample(0..width, if is_positional { width } else { 1 });
+        let order = order.into_iter().map(|index| column_name(index) + &sort_order(self.rng));
+        let window = clause("PARTITION BY", partition.into_iter().map(column_name))
+            + &clause("ORDER BY", order);
+        let argument = self.rng.index(width);
+        let name = column_name(argument);
+        let value = columns[argument].clone();
+        let number = Column::new("", Type::Bigint);
+        let (unit, choice) = if is_positional {
+            ("ROWS", self.rng.below(8))
+        } else {
+            ("GROUPS", 4 + self.rng.below(4))
+        };
+        let frame = match self.rng.below(5) {
+            0 => String::new(),
+            1 => format!(" {unit} 2 PRECEDING"),
+            2 => format!(" {unit} BETWEEN 1 PRECEDING AND 1 FOLLOWING"),
+            3 => format!(" {unit} BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING"),
+            _ => format!(" {unit} BETWEEN UNBOUNDED PRECEDING AND 1 FOLLOWING EXCLUDE GROUP"),
+        };
+        let (function, frame, column) = match choice {
+            0 => ("ROW_NUMBER()".to_owned(), "", number),
+            1 => (format!("LAG({name})"), "", value),
+            2 => (format!("LEAD({name}, 2)"), "", value),
+            3 => (format!("LAST_VALUE({name})"), &frame[..], value),
+            4 => (self.rng.pick(&["RANK()", "DENSE_RANK()"]).to_owned(), "", number),
+            5 if value.kind != Type::Boolean => (format!("MAX({name})"), &frame[..], value),
+            6 => (format!("SUM(CASE WHEN {name} IS NULL THEN 1 ELSE 3 END)"), &frame[..], number),
+            _ => (format!("COUNT({name})"), &frame[..], number),
+        };
+        (format!("{function} OVER ({}{frame})", window.trim_start()), column)
     }
 
     /// Counts a query's rows for several sets of its first two columns.

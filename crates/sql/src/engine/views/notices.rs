@@ -66,6 +66,7 @@ pub(in crate::engine) fn lasting_state(plan: &Plan) -> Option<String> {
             Operation::Over(over) if !over.partition.is_empty() => {
                 "an entry for each partition of OVER".to_owned()
             }
+            Operation::Analytic(_) => "all input rows of OVER".to_owned(),
             _ => return None,
         })
     };

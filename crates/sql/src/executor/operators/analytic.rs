@@ -1,8 +1,13 @@
-//! The calls with an `OVER` clause in a one-time query. The operator sorts all rows at the end of
-//! its input, and then computes one partition at a time.
+//! Computes the calls with an `OVER` clause from all rows of their partitions.
+//!
+//! The operator of a one-time query sorts all rows at the end of its input, and then computes one
+//! partition at a time. A view applies the same computation to the [`partitions`] that change.
 
 mod frame;
+mod partitions;
 mod sliding;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,20 +16,21 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 use self::frame::Partition;
+pub(crate) use self::partitions::changing_partitions;
 use super::aggregate::kernels::heap_bytes;
 use super::held_rows::{HeldRows, copied_row_bytes, rows_per_batch};
 use crate::batch::{Batch, SortKey, Vector};
 use crate::datum::Datum;
 use crate::executor::operator::{Context, Operator, OperatorFactory};
+use crate::parser::syntax::SourceKind;
 use crate::rules::Collation;
 use crate::standard::plan::{Analytic, AnalyticCall, AnalyticFunction, Node};
 use crate::stored::value_len;
 use crate::types::{Columns, SqlType};
 
-/// Returns the operator. Rows with equal sort keys are in the order of their times.
+/// Returns the operator for a one-time query.
 pub(crate) fn analytic(analytic: &Analytic, input: &Node, output: &Node) -> OperatorFactory {
-    let results = output.columns[input.columns.len()..].to_vec();
-    let layout = Arc::new(Layout { analytic: analytic.clone(), input: input.clone(), results });
+    let layout = Arc::new(Layout::new(analytic, input, output));
     Arc::new(move || {
         Box::new(AnalyticCalls { layout: Arc::clone(&layout), held: HeldRows::default() })
     })
@@ -53,8 +59,29 @@ impl Operator for AnalyticCalls {
     }
 
     fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
-        let Layout { analytic, input, results } = &*self.layout;
-        let batch = self.held.take_all(&input.columns);
+        let batch = self.held.take_all(&self.layout.input.columns);
+        self.layout.emit_results(&batch, context)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.held.memory_bytes()
+    }
+}
+
+impl Layout {
+    fn new(analytic: &Analytic, input: &Node, output: &Node) -> Self {
+        Self {
+            analytic: analytic.clone(),
+            // The aggregate functions see only the current rows, even if the input is a table.
+            input: Node { kind: SourceKind::Stream, ..input.clone() },
+            results: output.columns[input.columns.len()..].to_vec(),
+        }
+    }
+
+    /// Emits the rows of whole partitions with their results. Rows with equal sort keys are in the
+    /// order of their times, and then in the order of the batch.
+    fn emit_results(&self, batch: &Batch, context: &mut dyn Context) -> Result<()> {
+        let Self { analytic, results, .. } = self;
         let ascending = |column: &usize| SortKey {
             column: *column,
             is_descending: false,
@@ -62,11 +89,11 @@ impl Operator for AnalyticCalls {
             collation: Collation::Postgresql,
         };
         let partition_order: Vec<_> = analytic.partition.iter().map(ascending).collect();
-        let partition_keys = SortKeys::new(&batch, &partition_order);
-        let order_keys = SortKeys::new(&batch, &analytic.order);
+        let partition_keys = SortKeys::new(batch, &partition_order);
+        let order_keys = SortKeys::new(batch, &analytic.order);
 
         let copies = |row: usize| {
-            usize::try_from(batch.weights[row]).expect("a one-time query retracts no rows")
+            usize::try_from(batch.weights[row]).expect("a partition has no retractions")
         };
         let count = (0..batch.len()).map(copies).fold(0, usize::saturating_add);
         let mut memory_bytes =
@@ -84,12 +111,12 @@ impl Operator for AnalyticCalls {
             rows.chunk_by(|left, right| partition_keys.get(*left) == partition_keys.get(*right))
         {
             let partition =
-                Partition::new(&batch, rows, analytic.order.last(), |row| order_keys.get(row));
+                Partition::new(batch, rows, analytic.order.last(), |row| order_keys.get(row));
             for ((call, (_, kind)), values) in analytic.calls.iter().zip(results).zip(&mut values) {
                 let failed = &mut failed;
                 let mut output =
                     Results { values, failed, memory_bytes: &mut memory_bytes, context };
-                self.layout.compute(call, kind, &partition, &mut output)?;
+                self.compute(call, kind, &partition, &mut output)?;
             }
         }
 
@@ -97,7 +124,7 @@ impl Operator for AnalyticCalls {
             values.iter().filter(|value| value.as_str().is_some()).map(value_len).max().unwrap_or(0)
         };
         let rows_max =
-            rows_per_batch(copied_row_bytes(&batch) + values.iter().map(longest).sum::<usize>());
+            rows_per_batch(copied_row_bytes(batch) + values.iter().map(longest).sum::<usize>());
         for (index, rows) in rows.chunks(rows_max).enumerate() {
             let mut result = batch.take(rows);
             result.weights.fill(1);
@@ -117,12 +144,6 @@ impl Operator for AnalyticCalls {
         Ok(())
     }
 
-    fn memory_bytes(&self) -> usize {
-        self.held.memory_bytes()
-    }
-}
-
-impl Layout {
     /// Appends a call's result for each row of a partition.
     fn compute(
         &self,

@@ -1,4 +1,4 @@
-//! Binds the calls with an `OVER` clause in a one-time query, which can sort by anything.
+//! Binds the calls with an `OVER` clause in a relational query, which can sort by anything.
 
 use super::over::Known;
 use super::{Binder, Computed};

@@ -45,8 +45,6 @@ impl Binder<'_> {
             if has_other_calls {
                 relation = self.running_calls(relation, &calls, &mut known)?;
             }
-        } else if self.graph.is_view() {
-            calls.iter().try_for_each(|(_, over)| check_maintainable(over))?;
         } else if has_other_calls {
             relation = self.analytic_calls(relation, &std::mem::take(&mut calls), &mut known)?;
         }
@@ -216,19 +214,9 @@ fn is_plain_row_number(Over { call, frame, .. }: &Over) -> bool {
     *call == AggregateExpr::new("ROW_NUMBER", Vec::new(), call.location) && frame.is_none()
 }
 
-/// Rejects a call in a view for which one changed row could change its whole partition.
-fn check_maintainable(over: &Over) -> Result<()> {
-    if is_plain_row_number(over) {
-        return Ok(());
-    }
-    let hint = "Use it in a SELECT from the view. A view can have ROW_NUMBER with a limit and, \
-                with EMIT FINAL, running aggregates and LAG over a stream that has a WATERMARK.";
-    unsupported(over.call.location, &format!("{}(...) OVER in a view", over.call.name), hint)
-}
-
-/// Rejects a call that neither a continuous query nor a view can have.
+/// Rejects a call in a query that follows the watermark.
 fn select_only(location: Location, construct: &str, alternative: &str) -> Result<()> {
-    let hint = format!("{alternative}, or use a SELECT without EMIT.");
+    let hint = format!("{alternative}, or use a SELECT or a materialized view without EMIT.");
     unsupported(location, &format!("{construct} in a continuous query"), &hint)
 }
 

@@ -13,7 +13,6 @@ use crate::executor::operator::Context;
 use crate::executor::operators::aggregate::accumulator::{Accumulator, Assignment};
 use crate::executor::operators::aggregate::kernels::Update;
 use crate::executor::operators::aggregate::layout::{Call, CallInput, Function};
-use crate::parser::syntax::SourceKind;
 use crate::rules::Collation;
 use crate::standard::plan::{AggregateCall, Node};
 use crate::types::SqlType;
@@ -70,8 +69,7 @@ pub(super) fn aggregate_parts(
     frames: impl Iterator<Item = [Range<usize>; 3]>,
     output: &mut Results<'_>,
 ) -> Result<()> {
-    // No row is retracted.
-    let call = Call::new(call, &Node { kind: SourceKind::Stream, ..input.clone() });
+    let call = Call::new(call, input);
     let accumulator = call.accumulator(kind, usize::MAX);
     let mut state =
         FrameState { accumulator, call: &call, partition, distinct: ByteMap::default() };
