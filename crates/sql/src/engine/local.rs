@@ -182,6 +182,12 @@ impl StandardClientQuery {
         self.step(output, |local, collect| local.tick(backlog, now, collect))
     }
 
+    /// Returns the earliest time, in milliseconds since the Unix epoch, at which a condition on
+    /// `NOW()` adds or removes a row. Valid after [`tick`](Self::tick) has returned false.
+    pub fn due_at(&self) -> Option<i64> {
+        self.local.due_at()
+    }
+
     /// Tells a one-time query that it has received all records of a topic.
     pub fn end_topic(&mut self, topic: &str, output: &mut RowOutput<'_>) -> RunResult<()> {
         self.step(output, |local, collect| local.end_topic(topic, collect))

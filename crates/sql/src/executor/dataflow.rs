@@ -50,7 +50,9 @@ pub(super) struct Dataflow {
     streams: StreamGroups,
     /// The latest [`Progress::known_at`] of any input.
     known_at: i64,
-    /// Whether a watermark has released rows since the owner last cleared this.
+    /// See [`Context::clock_ms`].
+    clock_ms: i64,
+    /// Whether a watermark or the clock has released rows since the owner last cleared this.
     pub has_released_rows: bool,
 }
 
@@ -66,6 +68,7 @@ impl Dataflow {
             progress: vec![Progress::START; plan.steps.len()],
             streams: StreamGroups::new(&plan, stage),
             known_at: i64::MIN,
+            clock_ms: 0,
             has_released_rows: false,
             plan,
         }
@@ -103,6 +106,18 @@ impl Dataflow {
         let watermark = progress.watermark.max(self.progress[step].watermark);
         let session_lag_ms = progress.session_lag_ms.max(self.progress[step].session_lag_ms);
         self.progress[step] = Progress { watermark, session_lag_ms, ..progress };
+    }
+
+    /// Sets the value of `NOW()`, which never decreases. The next [`advance`](Self::advance) starts to
+    /// release the rows that are due.
+    pub fn set_clock(&mut self, now_ms: i64) {
+        self.clock_ms = self.clock_ms.max(now_ms);
+    }
+
+    /// Returns the earliest clock time at which an operator's output would change without new input.
+    /// Valid after [`advance`](Self::advance) has returned false.
+    pub fn due_at(&self) -> Option<i64> {
+        self.operators.iter().flatten().filter_map(|operator| operator.due_at()).min()
     }
 
     pub fn progress(&self, step: StepId) -> Progress {
@@ -195,7 +210,8 @@ impl Dataflow {
                 && inputs[0].watermark > self.progress[id].watermark;
             if let (Some(operator), mut context) = self.step(id, host) {
                 let is_unfinished = operator.advance(&inputs, &mut context)?;
-                has_released_rows |= step.uses_watermark && context.has_emitted;
+                has_released_rows |=
+                    (step.uses_watermark || step.uses_clock) && context.has_emitted;
                 if flushes || is_end || holds_watermark {
                     operator.flush(&mut context)?;
                 }
@@ -231,8 +247,9 @@ impl Dataflow {
         host: &'a mut dyn Host,
     ) -> (&'a mut Option<Box<dyn Operator>>, StepContext<'a>) {
         let (own, later) = self.operators[id..].split_first_mut().expect("the step exists");
-        let known_at = self.known_at;
-        (own, StepContext { plan: &self.plan, id, later, known_at, host, has_emitted: false })
+        let Self { known_at, clock_ms, .. } = *self;
+        let plan = &*self.plan;
+        (own, StepContext { plan, id, later, known_at, clock_ms, host, has_emitted: false })
     }
 }
 
@@ -243,17 +260,25 @@ struct StepContext<'a> {
     /// The operators of the steps after this one.
     later: &'a mut [Option<Box<dyn Operator>>],
     known_at: i64,
+    clock_ms: i64,
     host: &'a mut dyn Host,
     has_emitted: bool,
 }
 
 impl StepContext<'_> {
     fn deliver(&mut self, reader: StepId, input: usize, batch: Batch) -> Result<()> {
-        let Self { plan, known_at, .. } = *self;
+        let Self { plan, known_at, clock_ms, .. } = *self;
         let (operator, later) =
             self.later[reader - self.id - 1..].split_first_mut().expect("the reader exists");
-        let mut context =
-            StepContext { plan, id: reader, later, known_at, host: self.host, has_emitted: false };
+        let mut context = StepContext {
+            plan,
+            id: reader,
+            later,
+            known_at,
+            clock_ms,
+            host: self.host,
+            has_emitted: false,
+        };
         match &plan.steps[reader].action {
             Action::Run(_) => {
                 let operator = operator.as_mut().expect("no rows follow the end of the input");
@@ -329,6 +354,10 @@ impl Context for StepContext<'_> {
             ensure_stack(|| self.deliver(*reader, *input, batch))?;
         }
         Ok(())
+    }
+
+    fn clock_ms(&self) -> i64 {
+        self.clock_ms
     }
 
     fn fails_rows(&self) -> bool {

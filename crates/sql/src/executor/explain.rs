@@ -102,6 +102,7 @@ pub(super) fn state_format(node: &Node) -> String {
             format!("over {partition:?} {}", time.column)
         }
         Operation::Analytic(analytic) => format!("analytic {:?}", analytic.partition),
+        Operation::ClockFilter(_) => "clock".to_owned(),
         Operation::NumberCopies => "numbered copies".to_owned(),
         Operation::SpreadCopies => "copies".to_owned(),
         _ => unreachable!("the operation has no state"),
@@ -118,6 +119,10 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
         }
         Operation::SingleRow => "One row".to_owned(),
         Operation::Filter(condition) => format!("Filter {}", condition.text),
+        Operation::ClockFilter(conditions) => {
+            let texts: Vec<_> = conditions.iter().map(|condition| &condition.text[..]).collect();
+            format!("Keep rows while {}", texts.join(" AND "))
+        }
         Operation::Project(expressions) => {
             let item = |(Scalar { text, .. }, (name, _)): (&Scalar, &(String, _))| {
                 if text == name { name.clone() } else { format!("{text} AS {name}") }
@@ -195,6 +200,7 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
             "the table's rows, with the versions that the stream may still need"
         }
         Operation::Rank(_) if !reads_table => "the top rows of each partition",
+        Operation::ClockFilter(_) => "the rows that have yet to enter or leave",
         Operation::NumberCopies => "one count per distinct row",
         Operation::SpreadCopies => "the rows whose copies are being written",
         _ => "all input rows",

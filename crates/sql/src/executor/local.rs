@@ -169,6 +169,7 @@ impl LocalQuery {
         let input = self.inputs.get_mut(&*first.topic).expect("the query reads the topic");
         reserve_values(records.iter().map(record_bytes).sum())
             .map_err(|error| Error::new(ErrorKind::Streams, error))?;
+        self.dataflow.set_clock(now);
         let mut rest = records;
         while !rest.is_empty() {
             let records = take_batch(&mut rest);
@@ -210,6 +211,7 @@ impl LocalQuery {
         output: Output<'_>,
     ) -> Result<bool> {
         let dataflow = &mut self.dataflow;
+        dataflow.set_clock(now);
         for (topic, input) in &mut self.inputs {
             input.tick(&|partition| backlog(topic, partition), now, dataflow);
         }
@@ -241,6 +243,12 @@ impl LocalQuery {
         self.storage.check_failures(true)?;
         self.storage.failures.take(self.storage.reporting.as_ref());
         Ok(has_more)
+    }
+
+    /// Returns the earliest time at which a push query's rows can change without new records. Valid
+    /// after [`tick`](Self::tick) has returned false.
+    pub fn due_at(&self) -> Option<i64> {
+        if self.plan.uses_clock() { self.dataflow.due_at() } else { None }
     }
 
     /// Tells a one-time query that a topic has no more records.

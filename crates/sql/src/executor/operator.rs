@@ -30,6 +30,12 @@ pub(crate) trait Operator: Send {
         Ok(false)
     }
 
+    /// Returns the earliest [clock time](Context::clock_ms) at which [`advance`](Self::advance) would
+    /// change the output without new input. Valid after `advance` has returned false.
+    fn due_at(&self) -> Option<i64> {
+        None
+    }
+
     /// Returns true if [`flush`](Self::flush) may emit rows.
     fn has_deferred(&self) -> bool {
         false
@@ -82,6 +88,12 @@ pub(crate) trait State {
 pub(crate) trait Context: State {
     /// Passes rows to the next operators, which process them before this returns.
     fn emit(&mut self, batch: Batch) -> Result<()>;
+
+    /// Returns the value of `NOW()` in milliseconds since the Unix epoch. It decreases only at a
+    /// restart, so an operator that depends on it stores the latest value that it has acted on.
+    fn clock_ms(&self) -> i64 {
+        unreachable!("the query does not follow the clock")
+    }
 
     /// Returns true if an operation that fails makes its row fail. The operator then leaves the row
     /// out. Otherwise, the operation is NULL.

@@ -69,6 +69,8 @@ pub(super) struct Step {
     pub needs_progress: bool,
     /// Whether the step's operator depends on the watermark.
     pub uses_watermark: bool,
+    /// Whether the step's output changes with the clock.
+    pub uses_clock: bool,
     /// Whether only the first input causes output.
     pub follows_first_input: bool,
     /// Whether a row that fails in this step can be retracted.
@@ -147,6 +149,11 @@ impl PhysicalPlan {
     /// Returns true if any operator depends on the watermark.
     pub fn uses_watermark(&self) -> bool {
         self.steps.iter().any(|step| step.uses_watermark)
+    }
+
+    /// Returns true if the result can change without new input, because a condition reads `NOW()`.
+    pub fn uses_clock(&self) -> bool {
+        self.steps.iter().any(|step| step.uses_clock)
     }
 
     /// Returns the highest number of shuffles that a row passes.

@@ -11,8 +11,8 @@ use super::distribution::{ResultPartitioner, TrackedKey};
 use super::explain::column_names;
 use super::operator::OperatorFactory;
 use super::operators::{
-    aggregate, analytic, copies, first_row, hash_join, interval_join, join, latest, lookup, once,
-    over, rank, recursion, stateless, upserts, window_rank, windows,
+    aggregate, analytic, clock_filter, copies, first_row, hash_join, interval_join, join, latest,
+    lookup, once, over, rank, recursion, stateless, upserts, window_rank, windows,
 };
 use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
@@ -22,8 +22,8 @@ use crate::parser::syntax::{JoinType, SourceKind};
 use crate::plan::TABLE_FIRST;
 use crate::planner::TableFunctionCall;
 use crate::standard::plan::{
-    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm, QueryMode, Rank,
-    Recursion, Scalar, Scan, TimeBounds, Windows,
+    Aggregate, ClockCondition, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm,
+    QueryMode, Rank, Recursion, Scalar, Scan, TimeBounds, Windows,
 };
 use crate::types::{Columns, SqlType};
 
@@ -146,6 +146,7 @@ impl<'a> Placement<'a> {
                 let action = Action::Run(stateless::filter(condition));
                 Placed { step: self.add_node(node, action, &[input.step]).step, ..input }
             }
+            Operation::ClockFilter(conditions) => self.clock_filter(node, conditions),
             Operation::Project(expressions) => {
                 self.project(node, expressions, id + 1 == self.plan.nodes.len())
             }
@@ -200,6 +201,20 @@ impl<'a> Placement<'a> {
         // Equal keys are in the same task, and no query looks up such a key.
         let key = TrackedKey::new([all.len()]);
         Placed { partitioning: key.clone(), unique_key: key, ..placed }
+    }
+
+    fn clock_filter(&mut self, node: &Node, conditions: &[ClockCondition]) -> Placed {
+        let (input_node, mut input) = self.input(node, 0);
+        // Any task will do, because a retraction is always in the task that has added the row.
+        if self.stage(&input) != Stage::Main {
+            input = self.shuffle(&input, None, None);
+        }
+        let operator = clock_filter::clock_filter(conditions, node);
+        let placed = self.add_stateful(node, operator, &[input.step]);
+        let step = &mut self.physical.steps[placed.step];
+        step.uses_clock = true;
+        step.retracts = input_node.kind == SourceKind::Table;
+        Placed { partitioning: input.partitioning, unique_key: input.unique_key, ..placed }
     }
 
     fn table_functions(&mut self, node: &Node, calls: &[TableFunctionCall]) -> Placed {

@@ -120,6 +120,7 @@ impl StageProcessor {
 
 impl BatchProcessor for StageProcessor {
     fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        self.dataflow.set_clock(context.now());
         self.input.init(&mut self.dataflow, &mut self.output, context)?;
         self.refresh_status(context)
     }
@@ -167,6 +168,7 @@ impl BatchProcessor for StageProcessor {
 
     fn tick(&mut self, context: &mut BatchContext<'_>) -> Result<bool> {
         let now = context.now();
+        self.dataflow.set_clock(now);
         let mut is_drained = false;
         if let StageInput::Topic(topic) = &mut self.input {
             let backlog = context.backlog(0);

@@ -140,7 +140,7 @@ impl PhysicalPlan {
             (topic[..].into(), is_table)
         };
         let main_count = if self.shuffles.is_empty() { 0 } else { self.partitions as usize };
-        Stepper::new(view, self.topics.iter().map(input).collect(), main_count, false) // CLOCK
+        Stepper::new(view, self.topics.iter().map(input).collect(), main_count, self.uses_clock())
     }
 
     fn repartition_topic(&self, shuffle: usize) -> String {

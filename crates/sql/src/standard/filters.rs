@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clock::is_clock_term;
 use super::expressions::{columns_of, compare_with, integer, replace_columns, volatile_function};
 use super::graph::{ColumnId, Graph, Relation, RelationId, Role, Step};
 use super::plan::{Analytic, AnalyticCall, AnalyticFunction, Rank};
@@ -14,10 +15,20 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
     let is_continuous = graph.is_continuous();
     let is_relational = graph.is_relational();
     let fails_rows = graph.fails_rows();
+    let follows_clock = graph.follows_clock();
     for &id in relations.iter().rev() {
         take_from_references(graph, id, &graph.readers(relations, id));
         let (earlier, rest) = graph.relations.split_at_mut(id);
         let Relation { step, inputs, filters, location, .. } = &mut rest[0];
+        // A view stores only the rows that pass its conditions on the clock. However, the inputs of
+        // a lookup must not change with the clock.
+        let moves_clock = follows_clock && !matches!(step, Step::Join(join) if join.is_temporal);
+        let take_terms = |terms: &mut Vec<Expr>, columns: &BTreeSet<ColumnId>| {
+            take_determined_terms(terms, columns, moves_clock)
+        };
+        let push = |terms: &mut Vec<Expr>, input: &mut Relation| {
+            input.filters.extend(take_terms(terms, &input.columns));
+        };
         match step {
             Step::Join(join) => {
                 for (&input, preserving) in inputs.iter().zip([JoinType::Left, JoinType::Right]) {
@@ -101,15 +112,16 @@ fn number_all_rows(rank: &Rank, number: ColumnId) -> Step {
     Step::Analytic { analytic, results: vec![number] }
 }
 
-/// Moves the terms that read only the input's columns to the input.
-fn push(terms: &mut Vec<Expr>, input: &mut Relation) {
-    input.filters.extend(take_terms(terms, &input.columns));
-}
-
-/// Removes and returns the terms that depend only on these columns.
-fn take_terms(terms: &mut Vec<Expr>, columns: &BTreeSet<ColumnId>) -> Vec<Expr> {
+/// Removes and returns the terms that depend only on these columns, and on the clock if
+/// `moves_clock` is true.
+fn take_determined_terms(
+    terms: &mut Vec<Expr>,
+    columns: &BTreeSet<ColumnId>,
+    moves_clock: bool,
+) -> Vec<Expr> {
     let is_determined = |term: &mut Expr| {
-        volatile_function(term).is_none() && columns_of([&*term]).is_subset(columns)
+        (volatile_function(term).is_none() || moves_clock && is_clock_term(term))
+            && columns_of([&*term]).is_subset(columns)
     };
     terms.extract_if(.., is_determined).collect()
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use super::clock::ClockStep;
 use super::expressions::{columns_of, replace_columns, volatile_function};
 use super::plan::{
     Aggregate, Analytic, JoinOutput, Over, QueryForm, QueryMode, Rank, Scalar, TimeBounds,
@@ -115,6 +116,8 @@ pub(super) enum Step {
     /// Adds computed columns.
     Compute(BTreeMap<ColumnId, Expr>),
     TableFunctions(Vec<TableFunction>),
+    /// Conditions on `NOW()` in a view. Until they have been moved, they are ordinary filters.
+    ClockFilter(ClockStep),
     /// Maps each output column to a column of every input.
     Union(BTreeMap<ColumnId, Vec<ColumnId>>),
     /// The rows that the previous iteration of a [`Step::Recursion`] has added.
@@ -263,6 +266,7 @@ impl Step {
             Self::Compute(values) => values.values().collect(),
             Self::TableFunctions(calls) => calls.iter().flat_map(|call| &call.arguments).collect(),
             Self::Join(join) => join.conditions.iter().collect(),
+            Self::ClockFilter(filter) => filter.terms.iter().collect(),
             _ => Vec::new(),
         }
     }
@@ -274,6 +278,7 @@ impl Step {
                 calls.iter_mut().flat_map(|call| &mut call.arguments).collect()
             }
             Self::Join(join) => join.conditions.iter_mut().collect(),
+            Self::ClockFilter(filter) => filter.terms.iter_mut().collect(),
             _ => Vec::new(),
         }
     }
@@ -417,7 +422,7 @@ impl<'p> Graph<'p> {
             Step::Over { results, .. } | Step::Analytic { results, .. } => {
                 inherited.chain(results.iter().copied()).collect()
             }
-            Step::SingleRow | Step::Join(_) => inherited.collect(),
+            Step::SingleRow | Step::ClockFilter(_) | Step::Join(_) => inherited.collect(),
             Step::Rank { number, .. } => inherited.chain([*number]).collect(),
         };
         self.relations.push(Relation {

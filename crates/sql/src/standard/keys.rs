@@ -117,10 +117,12 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
                 join_keys(graph, relation, join, input(0), input(1))?
             }
             // A stream's key does not identify its rows.
-            Step::Join(_) if graph.relations[relation.inputs[0]].kind != relation.kind => {
+            Step::Join(_) | Step::ClockFilter(_)
+                if graph.relations[relation.inputs[0]].kind != relation.kind =>
+            {
                 input(0).with_alternatives(Vec::new())
             }
-            Step::Compute(_) | Step::Join(_) => input(0).clone(),
+            Step::Compute(_) | Step::Join(_) | Step::ClockFilter(_) => input(0).clone(),
             Step::Aggregate { aggregate, bounds, .. } => {
                 let key = [&aggregate.groups[..], bounds].concat();
                 input(0).grouped(relation, &aggregate.groups, vec![key])

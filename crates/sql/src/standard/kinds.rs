@@ -87,7 +87,7 @@ fn derive_timing(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> R
         Step::SingleRow | Step::WorkingTable(_) => {
             timing.times = [(TIMESTAMP, Time::new(TIMESTAMP, 0))].into();
         }
-        Step::TableFunctions(_) | Step::Analytic { .. } => {}
+        Step::TableFunctions(_) | Step::ClockFilter(_) | Step::Analytic { .. } => {}
         Step::Reference(renamed) => {
             let outputs = renamed.iter().map(|(old, new)| (*new, vec![*old])).collect();
             return Ok(Timing::from_union(&inputs, &outputs));
@@ -182,6 +182,7 @@ fn set_kind(graph: &mut Graph<'_>, id: RelationId) {
         Step::Join(join) if join.method != JoinMethod::Changes => false,
         Step::Join(join) if join.kind != JoinType::Inner => true,
         Step::Rank { time, .. } => time.is_none(),
+        Step::ClockFilter(filter) if filter.removes_rows => true,
         Step::Analytic { .. } if graph.is_continuous() => true,
         _ => inputs().any(|input| input.retracts),
     };

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clock;
 use super::expressions::{columns_of, conjunction, replace_columns, volatile_function};
 use super::graph::{
     ColumnId, Graph, JoinMethod, JoinStep, RelationId, Step, TableFunction, index_of,
@@ -133,6 +134,14 @@ impl PlanBuilder<'_> {
                 Rows { relation: id, ..rows }
             }
             Step::TableFunctions(calls) => self.table_functions(id, calls, &inputs[0])?,
+            Step::ClockFilter(filter) => {
+                let Rows { node, layout, .. } = self.narrow(&inputs[0])?;
+                let location = self.graph.relations[id].location;
+                let compile =
+                    |term| clock::compile(self.graph, term, filter.clock, &layout, location);
+                let conditions = filter.terms.iter().map(compile).collect::<Result<_>>()?;
+                self.add(id, Operation::ClockFilter(conditions), vec![node], layout)
+            }
             Step::Union(outputs) => {
                 let mut nodes = Vec::new();
                 for (index, input) in inputs.iter().enumerate() {

@@ -3,7 +3,8 @@
 //! Planning has these steps:
 //! 1. `bind` resolves names and checks types, and builds a `graph` of relations. For a relational
 //!    query, it also orders the joins and decorrelates the subqueries.
-//! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`.
+//! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`. In a
+//!    view, `clock` then gives the conditions on `NOW()` their own relations.
 //! 3. `kinds` decides which relations are streams, follows their `time` columns, and chooses the
 //!    operations that wait for the watermark.
 //! 4. `keys` derives the key of each relation.
@@ -17,6 +18,7 @@
 //! needs a new plan version.
 
 mod bind;
+mod clock;
 mod expressions;
 mod filters;
 mod graph;
@@ -70,7 +72,7 @@ pub(crate) fn plan_view(query: &Query, planner: &Planner<'_>, names: &[String]) 
     let form = if is_final { QueryForm::Final } else { QueryForm::Relational };
     let (graph, mut selection) = bind::bind(query, Graph::new(planner, mode, form))?;
     selection.rename(names, query.location)?;
-    plan_bound(query, graph, &selection, SourceKind::Stream)
+    plan_bound(query, graph, selection, SourceKind::Stream)
 }
 
 /// Plans the query of a ksqlDB statement that an earlier release ran on this planner. A result that
@@ -81,18 +83,20 @@ pub(crate) fn plan_stored(query: &Query, planner: &Planner<'_>, sink: SourceKind
 
 fn plan_as(query: &Query, graph: Graph<'_>, preferred: SourceKind) -> Result<Plan> {
     let (graph, selection) = bind::bind(query, graph)?;
-    plan_bound(query, graph, &selection, preferred)
+    plan_bound(query, graph, selection, preferred)
 }
 
 fn plan_bound(
     query: &Query,
     mut graph: Graph<'_>,
-    selection: &bind::Selection,
+    mut selection: bind::Selection,
     preferred: SourceKind,
 ) -> Result<Plan> {
     let Graph { mode, form, .. } = graph;
     let relations = graph.reachable_from(selection.relation);
     filters::push_down(&mut graph, &relations)?;
+    selection.relation = clock::add_filters(&mut graph, selection.relation)?;
+    let relations = graph.reachable_from(selection.relation);
     kinds::derive(&mut graph, &relations)?;
     if graph.is_view() {
         views::check(&graph, &relations, query.location)?;
@@ -101,7 +105,7 @@ fn plan_bound(
     windows::merge_into_aggregates(&mut graph, &relations);
     let result = result::lay_out(
         &mut graph,
-        selection,
+        &selection,
         &keys[selection.relation],
         preferred,
         query.location,

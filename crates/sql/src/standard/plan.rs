@@ -8,14 +8,21 @@ use std::sync::Arc;
 use crate::batch::IntegerKind;
 pub use crate::batch::SortKey;
 use crate::catalog::Source;
+use crate::datum::Datum;
 use crate::error::Error;
 use crate::expression::TypedExpr;
+use crate::functions::CallResult;
 use crate::functions::aggregate::Fold;
 pub use crate::parser::syntax::Frame;
-use crate::parser::syntax::{JoinType, SourceKind, WindowClause, WindowFrame, WindowKind};
+use crate::parser::syntax::{
+    Comparison, JoinType, SourceKind, WindowClause, WindowFrame, WindowKind,
+};
 use crate::planner::TableFunctionCall;
 use crate::rules::Rules;
 use crate::types::Columns;
+
+/// The latest time that a view's conditions on `NOW()` follow, which is the end of the year 9999.
+pub const CLOCK_MAX_MS: i64 = 253_402_300_799_999;
 
 /// An index into [`Plan::nodes`].
 pub type NodeId = usize;
@@ -124,6 +131,8 @@ pub enum Operation {
     SingleRow,
     /// Keeps the rows for which the condition is true.
     Filter(Scalar),
+    /// Has each row for as long as all conditions are true. Only a view or a subscription has it.
+    ClockFilter(Vec<ClockCondition>),
     Project(Vec<Scalar>),
     /// Appends a column for each table function, and repeats the row for each of their results.
     TableFunctions(Vec<TableFunctionCall>),
@@ -220,6 +229,32 @@ pub struct Scalar {
     pub typed: TypedExpr,
     /// The expression as `EXPLAIN` shows it.
     pub text: String,
+}
+
+/// Compares a row's value with a bound that advances with the clock. Both are dates, or both are
+/// timestamps of one type.
+#[derive(Clone)]
+pub struct ClockCondition {
+    /// The left operand, over the input's columns.
+    pub value: TypedExpr,
+    /// `<`, `<=`, `=`, `>=` or `>`.
+    pub comparison: Comparison,
+    /// The right operand, over one column that has the value of `NOW()`.
+    pub bound: TypedExpr,
+    /// The condition as `EXPLAIN` shows it.
+    pub text: String,
+}
+
+impl ClockCondition {
+    /// Returns true if a condition with this comparison becomes false as the bound advances.
+    pub fn can_end(comparison: Comparison) -> bool {
+        !matches!(comparison, Comparison::Less | Comparison::LessOrEqual)
+    }
+
+    /// Computes the bound for a time between 0 and [`CLOCK_MAX_MS`].
+    pub fn bound_at(&self, clock_ms: i64) -> CallResult {
+        self.bound.evaluate(&[Datum::Timestamptz(clock_ms * 1000)])
+    }
 }
 
 /// Reads a stream or a table.

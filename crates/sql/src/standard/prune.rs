@@ -49,7 +49,11 @@ pub(super) fn prune(
 /// Reduces a step to producing `columns`. Returns them together with the columns that it reads.
 fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<ColumnId> {
     match step {
-        Step::Scan(..) | Step::SingleRow | Step::WorkingTable(_) | Step::TableFunctions(_) => {}
+        Step::Scan(..)
+        | Step::SingleRow
+        | Step::WorkingTable(_)
+        | Step::TableFunctions(_)
+        | Step::ClockFilter(_) => {}
         // The next iteration can depend on any column.
         Step::Recursion { outputs, .. } => columns.extend(outputs.values().flatten()),
         Step::Reference(renamed) => {

@@ -1,5 +1,6 @@
 //! Rejects the views whose results cannot be maintained.
 
+use super::clock::{CLOCK_HINT, clock_type};
 use super::expressions::volatile_function;
 use super::graph::{Graph, RelationId, Step};
 use super::plan::{Plan, QueryForm};
@@ -19,7 +20,11 @@ pub(super) fn check(graph: &Graph<'_>, relations: &[RelationId], location: Locat
     for relation in relations.iter().map(|id| &graph.relations[*id]) {
         let mut expressions = relation.step.expressions().into_iter().chain(&relation.filters);
         if let Some(name) = expressions.find_map(volatile_function) {
-            return unsupported(relation.location, &format!("{name}() in a view"), VOLATILE_HINT);
+            let (construct, hint) = match clock_type(name) {
+                Some(_) => (format!("This use of {name}() in a view"), CLOCK_HINT),
+                None => (format!("{name}() in a view"), VOLATILE_HINT),
+            };
+            return unsupported(relation.location, &construct, hint);
         }
         match &relation.step {
             Step::Scan(source, _) => {

@@ -48,7 +48,7 @@ impl Model {
 type Case = (&'static str, fn(&Model) -> usize);
 
 /// Queries with the number of their failed rows.
-const CASES: [Case; 10] = [
+const CASES: [Case; 12] = [
     ("SELECT 6 / v AS q FROM s", |model| count(&model.s, |v| v == 0)),
     ("SELECT SUM(6 / v) AS q FROM s", |model| count(&model.s, |v| v == 0)),
     ("SELECT 6 / v AS q FROM a", |model| count(model.a.values(), |v| v == 0)),
@@ -67,6 +67,12 @@ const CASES: [Case; 10] = [
     ("SELECT 6 / (RANK() OVER (ORDER BY v) - 1) AS q FROM s", |model| {
         let lowest = model.s.iter().flatten().min();
         count(&model.s, |v| Some(&v) == lowest)
+    }),
+    ("SELECT v FROM a WHERE DATE '2999-01-01' + 6 / v > CURRENT_DATE", |model| {
+        count(model.a.values(), |v| v == 0)
+    }),
+    ("SELECT v FROM s WHERE DATE '2999-01-01' + 6 / v > CURRENT_DATE", |model| {
+        count(&model.s, |v| v == 0)
     }),
 ];
 

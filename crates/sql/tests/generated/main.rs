@@ -5,6 +5,7 @@
 //! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
 mod client;
+mod clock;
 mod comparison;
 mod cut_log;
 mod deployment;

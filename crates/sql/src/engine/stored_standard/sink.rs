@@ -103,6 +103,7 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             | Operation::NumberCopies
             | Operation::SpreadCopies
             | Operation::Filter(_)
+            | Operation::ClockFilter(_)
             | Operation::TableFunctions(_)
             | Operation::Join(_)
             | Operation::Lookup(..)

@@ -7,7 +7,7 @@ use crate::engine::Engine;
 use crate::engine::environment::VIEW_SETTINGS;
 use crate::formats::FormatKind;
 use crate::parser::syntax::{CreateView, SourceKind};
-use crate::standard::{Node, Operation, Plan, QueryForm};
+use crate::standard::{ClockCondition, Node, Operation, Plan, QueryForm};
 use crate::types::{Column, SqlType};
 
 /// The aggregate functions whose result depends on the order of their input.
@@ -71,7 +71,8 @@ pub(in crate::engine) fn lasting_state(plan: &Plan) -> Option<String> {
         })
     };
     let mut seen = BTreeSet::new();
-    let mut parts: Vec<_> = plan.nodes.iter().filter_map(describe).collect();
+    let lasting = plan.nodes.iter().zip(expiring_nodes(plan)).filter(|(_, expires)| !expires);
+    let mut parts: Vec<_> = lasting.filter_map(|(node, _)| describe(node)).collect();
     parts.retain(|part| seen.insert(part.clone()));
     let has_stream = plan.sources().any(|source| source.kind == SourceKind::Stream);
     let hint = if has_stream && plan.form == QueryForm::Relational {
@@ -81,6 +82,18 @@ pub(in crate::engine) fn lasting_state(plan: &Plan) -> Option<String> {
     };
     (!parts.is_empty())
         .then(|| format!("This state of the view never expires: {}.{hint}", parts.join("; ")))
+}
+
+/// Returns, for each node, whether the clock eventually removes all rows that it reads.
+fn expiring_nodes(plan: &Plan) -> Vec<bool> {
+    let mut expires: Vec<bool> = Vec::new();
+    for node in &plan.nodes {
+        let removes_rows = matches!(&node.operation, Operation::ClockFilter(conditions)
+            if conditions.iter().any(|condition| ClockCondition::can_end(condition.comparison)));
+        let inherits = !node.inputs.is_empty() && node.inputs.iter().all(|input| expires[*input]);
+        expires.push(removes_rows || inherits);
+    }
+    expires
 }
 
 fn join_warnings(plan: &Plan) -> impl Iterator<Item = &'static str> {

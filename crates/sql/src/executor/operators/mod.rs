@@ -3,6 +3,7 @@
 pub(super) mod aggregate;
 pub(super) mod analytic;
 mod changes;
+pub(super) mod clock_filter;
 pub(super) mod copies;
 pub(super) mod first_row;
 pub(super) mod hash_join;

@@ -176,10 +176,10 @@ impl Operator for TableFunctions {
 }
 
 /// The values of some expressions for a batch.
-struct Computed {
-    columns: Vec<Arc<Vector>>,
+pub(super) struct Computed {
+    pub columns: Vec<Arc<Vector>>,
     /// The first error of each row that fails.
-    failed: BTreeMap<usize, String>,
+    pub failed: BTreeMap<usize, String>,
 }
 
 /// Emits those `rows` of `output` that have not failed. The rows before the first failure come
@@ -203,7 +203,7 @@ fn emit_with_failures(
 
 /// Computes a column for each expression, and reports the errors that do not make a row fail.
 /// Returns `None`, without reporting anything, if the batch must be split to bound its memory.
-fn evaluate_all<'e>(
+pub(super) fn evaluate_all<'e>(
     expressions: impl IntoIterator<Item = &'e TypedExpr>,
     batch: &Batch,
     context: &mut dyn Context,
@@ -259,7 +259,7 @@ fn column_bytes(column: &Vector) -> usize {
     }
 }
 
-fn process_halves(
+pub(super) fn process_halves(
     operator: &mut dyn Operator,
     batch: &Batch,
     context: &mut dyn Context,

@@ -38,6 +38,7 @@ pub(crate) struct Cost {
 pub(crate) struct MeteredContext {
     pub inner: TestContext,
     pub cost: Cost,
+    pub clock_ms: i64,
     deleted: BTreeSet<Vec<u8>>,
 }
 
@@ -77,6 +78,10 @@ impl Context for MeteredContext {
         // An operator may complete an update in a full batch.
         assert!((1..=ROWS_MAX + 1).contains(&batch.len()));
         self.inner.emit(batch)
+    }
+
+    fn clock_ms(&self) -> i64 {
+        self.clock_ms
     }
 
     fn log(&mut self, origin: Option<u32>, message: &str) {

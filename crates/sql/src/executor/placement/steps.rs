@@ -169,6 +169,7 @@ impl<'a> Placement<'a> {
             term: None,
             needs_progress: false,
             uses_watermark: false,
+            uses_clock: false,
             follows_first_input: false,
             retracts: false,
         });

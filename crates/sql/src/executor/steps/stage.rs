@@ -66,7 +66,7 @@ impl SteppedStage {
             let stepper = self.steps.lock();
             (stepper.phase(), stepper.time_ms())
         };
-        let _ = time_ms; // CLOCK
+        self.dataflow.set_clock(time_ms);
         if !self.is_emitting {
             self.receive_handed(context)?;
         }
@@ -87,7 +87,7 @@ impl SteppedStage {
             context.send_to_peer(0, partition, numbered_barrier(round));
             context.request_commit();
         }
-        stepper.on_main_turn(partition, is_done, None); // CLOCK
+        stepper.on_main_turn(partition, is_done, self.dataflow.due_at());
         Ok(())
     }
 

@@ -330,7 +330,7 @@ impl Binder<'_> {
                 }
                 extra.values_mut().for_each(|column| *column = renamed[column]);
             }
-            Step::Compute(_) | Step::TableFunctions(_) => {}
+            Step::Compute(_) | Step::TableFunctions(_) | Step::ClockFilter(_) => {}
             Step::Scan(..)
             | Step::SingleRow
             | Step::Union(_)
