@@ -5,7 +5,7 @@ use std::fmt;
 use super::physical::{Action, PhysicalPlan, Stage, StepId, StepState};
 use crate::parser::syntax::{JoinType, SourceKind, WindowKind};
 use crate::standard::plan::{
-    Aggregate, Frame, Join, JoinOutput, Node, Operation, Over, OverCall, Plan, Rank, Scalar,
+    Aggregate, Band, Frame, Join, JoinOutput, Node, Operation, Over, OverCall, Plan, Rank, Scalar,
     SortKey, TimeBounds, Windowing,
 };
 use crate::types::Columns;
@@ -82,7 +82,9 @@ pub(super) fn state_format(node: &Node) -> String {
             format!("aggregate {groups:?} {}", list(calls))
         }
         Operation::Join(join) => {
-            format!("{}join {:?} {:?}", prefix(join), join.left_keys, join.right_keys)
+            let band =
+                join.band.map_or_else(String::new, |band| format!(" band {:?}", band.columns));
+            format!("{}join {:?} {:?}{band}", prefix(join), join.left_keys, join.right_keys)
         }
         Operation::Lookup(join, _) => format!("{}lookup {:?}", prefix(join), join.right_keys),
         Operation::IntervalJoin(join, TimeBounds { left, right, .. }) => {
@@ -262,10 +264,14 @@ fn describe_join(join: &Join, name: &str, left: &Columns, right: &Columns) -> St
         .map(|(one, other)| format!("{} = {}", left[*one].0, right[*other].0))
         .chain(join.condition.iter().map(|condition| condition.text.clone()))
         .collect();
+    let band =
+        join.band.map_or_else(String::new, |Band { columns: [one, other], lower, upper }| {
+            format!(", searching {} - {} from {lower} to {upper}", right[other].0, left[one].0)
+        });
     if terms.is_empty() {
-        return format!("{kind} {name} of all pairs");
+        return format!("{kind} {name} of all pairs{band}");
     }
-    format!("{kind} {name} on {}", terms.join(" AND "))
+    format!("{kind} {name} on {}{band}", terms.join(" AND "))
 }
 
 fn describe_order(order: &[SortKey], input: &Columns) -> String {

@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::clock;
 use super::expressions::{columns_of, conjunction, replace_columns, volatile_function};
 use super::graph::{
     ColumnId, Graph, JoinMethod, JoinStep, RelationId, Step, TableFunction, index_of,
@@ -18,6 +17,7 @@ use super::plan::{
     Recursion, Scalar, Scan, TimeColumn, Windowing, Windows,
 };
 use super::result::ResultLayout;
+use super::{band, clock};
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, SourceKind};
@@ -349,6 +349,12 @@ impl PlanBuilder<'_> {
             matches_null: step.equalities.iter().map(|equality| equality.matches_null).collect(),
             condition: self.condition(&step.conditions, &both)?,
             is_stream_table: matches!(step.method, JoinMethod::Lookup(_) | JoinMethod::FinalTable),
+            band: band::find(
+                self.graph,
+                &self.graph.relations[id],
+                step,
+                [&left.layout, &right.layout],
+            ),
         };
         let operation = match step.method {
             JoinMethod::Changes | JoinMethod::FinalTable => Operation::Join(join),

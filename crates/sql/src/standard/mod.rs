@@ -17,6 +17,7 @@
 //! plan. Planning is therefore deterministic, and a change to the plan of a continuous query
 //! needs a new plan version.
 
+mod band;
 mod bind;
 mod clock;
 mod expressions;

@@ -438,6 +438,19 @@ pub struct Join {
     /// Whether this is an inner or left join of a stream with a table. The result is then a stream,
     /// and each of its rows has the time of the left row.
     pub is_stream_table: bool,
+    /// Contains all pairs that the join's conditions accept. Only [`Operation::Join`] can have it.
+    pub band: Option<Band>,
+}
+
+/// Two rows can match only if the right value minus the left value is within these inclusive bounds.
+/// The values are integers, or times in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Band {
+    /// A column of the left input, and a column of the right input.
+    pub columns: [usize; 2],
+    pub lower: i64,
+    /// At least `lower`.
+    pub upper: i64,
 }
 
 /// Keeps the first rows of each partition.

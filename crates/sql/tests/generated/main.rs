@@ -4,6 +4,7 @@
 //! `OTTLA_TEST_ROUNDS=5000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
 //! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
+mod band_joins;
 mod client;
 mod clock;
 mod comparison;

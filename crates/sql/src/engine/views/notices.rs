@@ -98,7 +98,9 @@ fn expiring_nodes(plan: &Plan) -> Vec<bool> {
 
 fn join_warnings(plan: &Plan) -> impl Iterator<Item = &'static str> {
     let has = |test: fn(&Operation) -> bool| plan.nodes.iter().any(|node| test(&node.operation));
-    let unequal = has(|step| matches!(step, Operation::Join(join) if join.left_keys.is_empty()));
+    let unequal = has(
+        |step| matches!(step, Operation::Join(join) if join.left_keys.is_empty() && join.band.is_none()),
+    );
     let temporal = has(|step| matches!(step, Operation::Lookup(..)));
     let warnings = [
         unequal.then_some(

@@ -15,14 +15,22 @@
 //! any, or while it has none. Equal right rows count once, so only the first and the last copy are
 //! joined. Unless the condition reads them, right rows have no values, and those of a key are equal.
 //!
+//! With a [`Band`], the rows of a join key are sorted by their positions, and a change reads only the
+//! rows that can be its partners.
+//!
 //! # Stored encoding
 //!
 //! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
 //! is the join key, and the key is the row. The value is the row's weight, its time, and the total
 //! weight of its matches (0 unless the side counts them), as big-endian 8-byte integers. A row with
 //! NULL in its join key is not stored, unless NULL can match. The [`backlog`] uses the prefixes 2 to 5.
+//!
+//! With a band, each row follows its [encoded position](encode_position), also in the backlog. A row
+//! without a position is treated like a row with NULL in its join key, and has the position 0.
 
 mod backlog;
+#[cfg(test)]
+mod band_tests;
 mod condition;
 mod probe;
 #[cfg(test)]
@@ -37,13 +45,14 @@ use ottla_streams_core::Result;
 use self::backlog::{Backlog, Round};
 pub(super) use self::condition::Condition;
 use self::probe::Probe;
+use super::band::{encode_position, split_position};
 use super::changes::{NetChanges, Output};
 use crate::batch::Batch;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
 use crate::parser::syntax::JoinType;
-use crate::standard::plan::{Join, JoinOutput, Node};
+use crate::standard::plan::{Band, Join, JoinOutput, Node};
 
 pub(super) const LEFT: usize = 0;
 pub(super) const RIGHT: usize = 1;
@@ -106,6 +115,7 @@ struct Side {
     key: Vec<usize>,
     /// The key columns in which NULL matches nothing.
     strict_key: Vec<usize>,
+    band: Option<Band>,
     width: usize,
     /// Whether the result depends on whether a row has matches, as on an outer side.
     counts_matches: bool,
@@ -129,12 +139,18 @@ impl Side {
             input,
             key: key.clone(),
             strict_key: strict.map(|(column, _)| *column).collect(),
+            band: join.band,
             width: node.columns.len(),
             counts_matches: if is_test { input == LEFT } else { is_outer(join.kind, input) },
             is_subquery,
             pending: NetChanges::default(),
             rows: SortedMaps::new(input as u8),
         }
+    }
+
+    /// Returns the position and the values of a stored row. Without a band, all positions are 0.
+    fn split<'r>(&self, row: &'r [u8]) -> Result<(i128, &'r [u8])> {
+        if self.band.is_some() { split_position(row) } else { Ok((0, row)) }
     }
 }
 
@@ -144,7 +160,8 @@ impl Operator for TableJoin {
         let mut bytes = Vec::new();
         for row in 0..batch.len() {
             bytes.clear();
-            if !batch.has_null(row, &side.strict_key) {
+            let position = side.band.map(|band| band.position(input, &batch, row));
+            if !batch.has_null(row, &side.strict_key) && position != Some(None) {
                 batch.write_key(row, &side.key, &mut bytes);
             } else if side.counts_matches {
                 bytes.extend_from_slice(NULL_GROUP);
@@ -152,6 +169,9 @@ impl Operator for TableJoin {
                 continue;
             }
             let group_len = bytes.len();
+            if let Some(position) = position {
+                bytes.extend_from_slice(&encode_position(position.unwrap_or(0)));
+            }
             if !side.is_subquery || self.condition.reads(input) {
                 batch.write_row(row, &mut bytes);
             }

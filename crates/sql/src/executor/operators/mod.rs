@@ -2,6 +2,7 @@
 
 pub(super) mod aggregate;
 pub(super) mod analytic;
+mod band;
 mod changes;
 pub(super) mod clock_filter;
 pub(super) mod copies;

@@ -52,8 +52,10 @@ impl<'a> Probe<'a> {
             if !self.layout.write_key(input, self.batch, row, &mut key) {
                 continue;
             }
-            let mut next = self.table.first(&key);
-            while let Some(candidate) = next {
+            let Some((first, count)) = self.candidates(input, row, &key) else { continue };
+            let mut next = Some(first);
+            for _ in 0..count {
+                let Some(candidate) = next else { break };
                 next = self.table.next(candidate);
                 candidates += 1;
                 if candidates.is_multiple_of(CANDIDATES_PER_CHECK) {
@@ -77,6 +79,14 @@ impl<'a> Probe<'a> {
         }
         self.join_pairs(pairs, context)?;
         emit_alone(self.layout, input, self.batch, &self.has_match, context)
+    }
+
+    /// Returns the first candidate for a row with this key, and the most candidates that it can have.
+    fn candidates(&self, input: usize, row: usize, key: &[u8]) -> Option<(usize, usize)> {
+        let Some(band) = self.layout.join.band else {
+            return Some((self.table.first(key)?, usize::MAX));
+        };
+        self.table.first_within(key, &band.partners(input, band.position(input, self.batch, row)?))
     }
 
     /// Applies the condition to pairs with equal keys, and emits or marks those that pass.

@@ -55,7 +55,7 @@ pub(super) struct Round {
 pub(super) struct Position {
     /// A row of the other side, or empty for the first one.
     pub candidate: Vec<u8>,
-    /// The number of changes that have been joined with the candidate.
+    /// The number of changes that have been joined with the candidate, of those that the band allows.
     pub row: usize,
 }
 

@@ -1,5 +1,7 @@
 //! Joins the changes of one side with the stored rows of the other side.
 
+use std::ops::Range;
+
 use ottla_streams_core::Result;
 
 use super::backlog::{Position, Round, RoundChange};
@@ -9,6 +11,7 @@ use crate::datum::Row;
 use crate::executor::entries::read_integers;
 use crate::executor::failure::{Failure, RowId};
 use crate::executor::operator::{Context, State};
+use crate::executor::operators::band::encode_position;
 use crate::executor::operators::changes::{Change, Output};
 use crate::executor::sorted_maps::{Cursor, SortedMaps};
 use crate::standard::plan::JoinOutput;
@@ -29,6 +32,10 @@ pub(super) struct Probe<'a> {
 
 struct ChangedRow<'a> {
     change: Change<'a>,
+    /// The row's position in the band.
+    position: i128,
+    /// The row's encoded values, without its position.
+    encoded: &'a [u8],
     /// The change in the matches of each row that this row matches.
     effect: i64,
     /// The values that the condition reads.
@@ -59,7 +66,7 @@ impl Probe<'_> {
             for change in &mut round.changes[start..] {
                 rows.extend(self.prepare(change)?);
             }
-            rows.sort_by_key(|row| row.effect == 0);
+            rows.sort_by_key(|row| (row.effect == 0, row.position));
             let effective = rows.partition_point(|row| row.effect != 0);
             let from = std::mem::take(&mut round.position);
             if let Some(position) = self.join_group(&mut rows[..effective], from, &mut cursor)? {
@@ -88,13 +95,14 @@ impl Probe<'_> {
         if change.weight == 0 {
             return Ok(None);
         }
-        let values = self.condition.decode(self.own.input, change.row)?;
+        let (position, encoded) = self.own.split(change.row)?;
+        let values = self.condition.decode(self.own.input, encoded)?;
         let effect = if self.own.is_subquery {
             stored.weight.saturating_add(change.weight).signum() - stored.weight.signum()
         } else {
             change.weight
         };
-        Ok(Some(ChangedRow { change, effect, values, stored, matches }))
+        Ok(Some(ChangedRow { change, position, encoded, effect, values, stored, matches }))
     }
 
     /// Joins the changes that have the same join key. Returns where to resume, if it stops early.
@@ -106,9 +114,18 @@ impl Probe<'_> {
     ) -> Result<Option<Position>> {
         let group = rows.first().map(|row| row.change.group);
         let Some(group) = group.filter(|group| *group != NULL_GROUP) else { return Ok(None) };
-        cursor.seek(&from.candidate);
+        let first = self.first_candidate(&rows[0]).filter(|_| from.candidate.is_empty());
+        cursor.seek(first.as_ref().unwrap_or(&from.candidate));
         while let Some(page) = cursor.next_page(&mut self.other.rows, self.context, group)? {
+            // The next change, if the last candidate was too early for it and too late for the others.
+            let mut after_gap = None;
             for (candidate, value) in page.iter() {
+                let partners = self.partners(rows, candidate)?;
+                if partners.start == rows.len() {
+                    return Ok(None);
+                }
+                after_gap = partners.is_empty().then_some(partners.start);
+                let rows = &mut rows[partners];
                 let mut row = std::mem::take(&mut from.row);
                 if self.spent < self.budget && row < rows.len() {
                     row +=
@@ -118,8 +135,25 @@ impl Probe<'_> {
                     return Ok(Some(Position { candidate: candidate.to_vec(), row }));
                 }
             }
+            if let Some(first) = after_gap.and_then(|index| self.first_candidate(&rows[index])) {
+                cursor.seek(&first);
+            }
         }
         Ok(None)
+    }
+
+    /// Returns the lowest key that a change's partners can have, if the join has a band.
+    fn first_candidate(&self, row: &ChangedRow<'_>) -> Option<Vec<u8>> {
+        let positions = self.own.band?.partners(self.own.input, row.position);
+        Some(encode_position(*positions.start()).to_vec())
+    }
+
+    /// Returns the indexes of the changes that can match a candidate. They are sorted by position.
+    fn partners(&self, rows: &[ChangedRow<'_>], candidate: &[u8]) -> Result<Range<usize>> {
+        let Some(band) = self.other.band else { return Ok(0..rows.len()) };
+        let positions = band.partners(self.other.input, self.other.split(candidate)?.0);
+        let start = rows.partition_point(|row| row.position < *positions.start());
+        Ok(start..rows.partition_point(|row| row.position <= *positions.end()))
     }
 
     /// Joins changes with one row of the other side. Returns how many the budget allowed.
@@ -129,7 +163,8 @@ impl Probe<'_> {
         candidate: &[u8],
         stored: Stored,
     ) -> Result<usize> {
-        let values = self.condition.decode(self.other.input, candidate)?;
+        let (_, encoded) = self.other.split(candidate)?;
+        let values = self.condition.decode(self.other.input, encoded)?;
         let mut matches = stored.matches;
         let mut latest_time = stored.time;
         let mut joined = 0;
@@ -140,7 +175,7 @@ impl Probe<'_> {
             }
             self.spent += cost(row.change.row.len() + candidate.len());
             joined += 1;
-            if !self.is_match(row, candidate, &values, copies) {
+            if !self.is_match(row, encoded, &values, copies) {
                 continue;
             }
             let Change { weight, time, .. } = row.change;
@@ -151,7 +186,7 @@ impl Probe<'_> {
             }
             if self.output_kind == JoinOutput::Pairs {
                 let weight = weight.saturating_mul(stored.weight);
-                self.emit(Some(row.change.row), Some(candidate), weight, time.max(stored.time))?;
+                self.emit(Some(row.encoded), Some(encoded), weight, time.max(stored.time))?;
             }
         }
 
@@ -159,7 +194,7 @@ impl Probe<'_> {
             let sign =
                 i64::from(self.emits_alone(matches)) - i64::from(self.emits_alone(stored.matches));
             if sign != 0 {
-                self.emit(None, Some(candidate), sign * stored.weight, latest_time)?;
+                self.emit(None, Some(encoded), sign * stored.weight, latest_time)?;
             }
             let group = rows[0].change.group;
             let stored = Stored { matches, ..stored };
@@ -173,7 +208,7 @@ impl Probe<'_> {
         let Change { group, row, weight, time } = changed.change;
         let matches = *changed.matches;
         if self.own.counts_matches && self.emits_alone(matches) {
-            self.emit(Some(row), None, weight, time)?;
+            self.emit(Some(changed.encoded), None, weight, time)?;
         }
         if group != NULL_GROUP {
             let weight = changed.stored.weight.saturating_add(weight);
@@ -196,7 +231,7 @@ impl Probe<'_> {
         copies: i64,
     ) -> bool {
         let pair = self.left_first(row.values.as_slice(), values);
-        let encoded = self.left_first(row.change.row, candidate);
+        let encoded = self.left_first(row.encoded, candidate);
         self.condition.holds(pair, |message| {
             if self.context.fails_rows() {
                 let weight = row.effect.saturating_mul(copies);

@@ -24,6 +24,7 @@ pub(crate) fn plan((kind, output): Kind, has_condition: bool) -> Join {
         kind,
         output,
         is_stream_table: false,
+        band: None,
         matches_null: vec![false],
         left_keys: vec![1],
         right_keys: vec![1],

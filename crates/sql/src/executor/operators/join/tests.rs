@@ -155,6 +155,7 @@ fn round_resumes_within_a_wide_candidate() {
         right_keys: vec![0],
         condition: None,
         is_stream_table: false,
+        band: None,
         matches_null: vec![false],
     };
     let factory = join(&plan, &table(2), &table(1000), &table(1002), Some(0));
