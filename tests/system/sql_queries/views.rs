@@ -1,5 +1,6 @@
 //! Views on real brokers and SQL servers, with default settings.
 
+mod consistency;
 mod event_time;
 mod failed_rows;
 mod flush;
@@ -7,4 +8,5 @@ mod generated;
 mod lifecycle;
 mod monitoring;
 mod platform;
+mod state_reads;
 mod types;

@@ -102,7 +102,7 @@ fn expired_rows_leave_the_state_and_an_idle_view_writes_nothing() -> Outcome<()>
         assert_eq!(comparison.select("SELECT * FROM result", 0)?.len(), rows);
         assert_eq!(comparison.simulation.cluster.topics.end_offsets() != before, has_writes);
     }
-    for worker in &comparison.simulation.workers {
+    for worker in comparison.simulation.workers.iter().flat_map(|worker| &worker.tasks) {
         let state = worker.state(&comparison.simulation.cluster.topics);
         let bytes: usize = state.iter().map(|(key, value)| key.len() + value.len()).sum();
         assert!(bytes < 500, "task {} still has the state {state:?}", worker.id);

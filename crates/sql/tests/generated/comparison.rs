@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use ottla_sim_support::SimRng;
+use ottla_sql::Engine;
 use ottla_sql::catalog::ViewKey;
+use ottla_sql::cuts::Cuts;
 use ottla_sql::engine::{ResultRow, StandardClientQuery};
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::parser::syntax::SourceKind;
 use ottla_sql::schemas::MemorySchemas;
-use ottla_sql::{Engine, StatementOutcome};
 use ottla_sql_generator::{Changes, Row, compare_rows};
 
 use crate::client::{Positions, one_time_rows, plan};
-use crate::deployment::{Message, Outcome, to_row};
+use crate::deployment::{Message, Outcome, create_view, to_row};
 use crate::simulation::{START_MS, Simulation};
 use crate::worker::Crashes;
 
@@ -89,8 +90,9 @@ impl Comparison {
             engine.settings.insert((*name).to_owned(), (*value).to_owned());
         }
         let statement = format!("CREATE MATERIALIZED VIEW result AS {text};");
-        let outcome = engine.execute(&engine.parse(&statement)?[0])?;
-        let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
+        engine.cuts = Some(Cuts::new(|| {}));
+        let query = create_view(&mut engine, &statement, seed.is_multiple_of(2))?
+            .ok_or("no query started")?;
         let mut simulation = Simulation::new(seed, Crashes::OneIn(10));
         simulation.start(&engine, &query)?;
         let (subscription, positions) = plan(&engine, &format!("SUBSCRIBE ({text});"))?;
@@ -128,7 +130,7 @@ impl Comparison {
         for (partition, position) in &mut self.positions {
             let (records, _) =
                 self.simulation.cluster.topics.fetch(partition, position, usize::MAX);
-            self.subscription.process(records, Some(0), now, &mut output)?;
+            self.subscription.process(&records, Some(0), now, &mut output)?;
         }
         while self.subscription.tick(&|_, _| Some(0), now, &mut output)? {}
         Ok(count)

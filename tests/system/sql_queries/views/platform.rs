@@ -100,6 +100,11 @@ impl Platform {
         self.runtime.block_on(send(&self.producer, records));
     }
 
+    /// Returns a function that produces a record from any thread.
+    pub fn producer(&self) -> impl Fn(ProducerRecord) + Sync {
+        |record| self.runtime.block_on(send(&self.producer, std::iter::once(record)))
+    }
+
     /// Writes records in a transaction that is aborted.
     pub fn produce_aborted(&self, records: impl Iterator<Item = ProducerRecord>) {
         self.produce_aborted_after(records, || {});

@@ -1,0 +1,57 @@
+//! Reads that come from a view's state, and what a view says when it is behind.
+
+use ottla_client::ProducerRecord;
+
+use super::platform::Platform;
+use crate::harness::wait::until_true;
+use crate::sql_queries::postgres::Session;
+
+const DEFINITIONS: &str = "
+    CREATE STREAM events (id INT, note STRING)
+      WITH (KAFKA_TOPIC='events', VALUE_FORMAT='DELIMITED', PARTITIONS=3);
+    CREATE MATERIALIZED VIEW notes AS SELECT id, MAX(note) AS note, id + 1 AS next FROM events GROUP BY id;";
+
+#[test]
+fn a_view_that_exceeds_the_memory_limit_is_read_on_every_server() {
+    let platform = Platform::start(1, 2);
+    platform.run(DEFINITIONS);
+    platform.produce_lines("events", 1, (0..20_000).map(|id| format!("{id},{id:0500}")));
+    platform.run("FLUSH;");
+    for server in &platform.servers {
+        let limited = |query| {
+            let limit = "SET 'ottla.sql.query.memory.max.bytes'='4000000';";
+            server.run(&format!("{limit} {query}")).expect(query)
+        };
+        assert_eq!(limited("SELECT id FROM notes WHERE next = 8;"), "id\n7\n");
+        assert_eq!(limited("SELECT next - id AS n FROM notes LIMIT 1;"), "n\n1\n");
+    }
+}
+
+#[test]
+fn lag_includes_the_records_behind_an_open_transaction() {
+    let platform = Platform::start(1, 1);
+    platform.run(DEFINITIONS);
+    platform.run("FLUSH;");
+    let open = [ProducerRecord::new("events", "1,a").with_partition(0)];
+    platform.produce_aborted_after(open.into_iter(), || {
+        Session::connect(&platform.servers[0]).rows("INSERT INTO events VALUES (2, 'b');");
+        assert!(platform.view("NOTES")["lag"].as_i64() >= Some(1));
+    });
+    until_true("the view has no lag", || platform.view("NOTES")["lag"] == 0);
+}
+
+#[test]
+fn views_continue_after_the_topic_of_cuts_is_deleted() {
+    let platform = Platform::start(1, 1);
+    platform.run(DEFINITIONS);
+    let mut session = Session::connect(&platform.servers[0]);
+    assert_eq!(
+        session.rows("INSERT INTO events VALUES (1, 'a'); SELECT COUNT(*) FROM notes;"),
+        ["1"]
+    );
+    platform.cluster.tool("topics", &["--delete", "--topic", "_confluent-ksql-default__cuts"]);
+    assert_eq!(
+        session.rows("INSERT INTO events VALUES (2, 'b'); SELECT COUNT(*) FROM notes;"),
+        ["2"]
+    );
+}
