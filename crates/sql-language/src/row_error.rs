@@ -53,6 +53,7 @@ const PHRASES: &[(&str, SqlState)] = &[
     ("number of buckets", SqlState::InvalidArgumentForWidthBucketFunction),
     ("bounds must be finite", SqlState::InvalidArgumentForWidthBucketFunction),
     ("subquery that is used as a value", SqlState::CardinalityViolation),
+    ("null cannot be formatted", SqlState::NullValueNotAllowed),
     ("length of a substring", SqlState::SubstringError),
     ("its escape character", SqlState::InvalidEscapeSequence),
     ("regular expression", SqlState::InvalidRegularExpression),

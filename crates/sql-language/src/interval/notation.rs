@@ -46,7 +46,7 @@ struct Count {
 impl Count {
     fn parse(is_negative: bool, text: &str) -> InputResult<Self> {
         let (digits, fraction) = split_fraction(text)?;
-        let whole = if digits.is_empty() && text.len() > 1 { 0 } else { digits_value(digits)? };
+        let whole = if digits.is_empty() && fraction.is_some() { 0 } else { digits_value(digits)? };
         let sign = if is_negative { -1 } else { 1 };
         Ok(Self {
             whole: i128::from(sign) * whole,
