@@ -345,7 +345,10 @@ impl Rows {
                 let error = ApiError::new(SERVER_ERROR, "The query was terminated.");
                 Some(Item::Error(Box::new(error.with_state(SqlState::QueryCanceled))))
             }
-            ResultItem::Final(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => None,
+            ResultItem::Final(_)
+            | ResultItem::Progress(_)
+            | ResultItem::SnapshotEnd
+            | ResultItem::KeyFound(_) => None,
         };
         Some(match &mut self.source {
             RowSource::Query(rows) => rows.next().await?.into_iter().filter_map(convert).collect(),

@@ -157,6 +157,8 @@ impl Settings {
                 rack_aware_assignment_tags: list(config, "rack.aware.assignment.tags"),
                 is_sticky: config.is_sticky(),
                 is_single_thread: is_true(config, "ottla.assignment.single.thread"),
+                spread_key: is_true(config, "ottla.assignment.single.thread.spread")
+                    .then(|| config.application_id().to_owned()),
                 racks: RackAwareness {
                     strategy: match config.get("rack.aware.assignment.strategy").map(str::trim) {
                         Some("min_traffic") => RackAwareStrategy::MinTraffic,

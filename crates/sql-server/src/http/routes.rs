@@ -151,9 +151,13 @@ fn language_parameter(request: &Request) -> Result<Option<Language>, ApiError> {
     })
 }
 
-/// Reads the parameters `warnings=true` and `progress=true`.
+/// Reads the parameters `warnings=true`, `progress=true` and `snapshotEnd=true`.
 fn requested_extras(request: &Request) -> Extras {
-    Extras { warnings: is_set(request, "warnings"), progress: is_set(request, "progress") }
+    Extras {
+        warnings: is_set(request, "warnings"),
+        progress: is_set(request, "progress"),
+        snapshot_end: is_set(request, "snapshotEnd"),
+    }
 }
 
 /// Returns true if the URL has the parameter `key=true`.

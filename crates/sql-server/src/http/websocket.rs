@@ -163,7 +163,10 @@ fn messages(items: &[ResultItem], zone: Option<&Zone>) -> (Vec<u8>, Option<Resul
                     deletion_object(columns(row, zone)).to_string().as_bytes(),
                 ));
             }
-            ResultItem::Warning(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => {}
+            ResultItem::Warning(_)
+            | ResultItem::Progress(_)
+            | ResultItem::SnapshotEnd
+            | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
             ResultItem::Error(error) => return (bytes, Some(Err(ApiError::clone(error)))),
         }

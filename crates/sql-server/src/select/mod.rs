@@ -74,6 +74,8 @@ pub(crate) enum ResultItem {
     Warning(Warning),
     /// How much of its input a one-time query has read.
     Progress(ScanProgress),
+    /// A subscription has sent the rows that existed when it started.
+    SnapshotEnd,
     /// A pull query found rows for the key at this index. Sent only to other servers.
     KeyFound(usize),
     /// The query has ended for the given reason.

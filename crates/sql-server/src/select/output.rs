@@ -59,6 +59,8 @@ pub(crate) struct Extras {
     pub warnings: bool,
     /// The progress of a one-time query.
     pub progress: bool,
+    /// The end of a subscription's initial rows.
+    pub snapshot_end: bool,
 }
 
 /// Encodes result items.
@@ -177,6 +179,7 @@ impl Encoder {
                 // Only pull queries on tables are forwarded, and they return no deletions.
                 ResultItem::Deletion(_)
                 | ResultItem::Progress(_)
+                | ResultItem::SnapshotEnd
                 | ResultItem::Final(_)
                 | ResultItem::Error(..) => String::new(),
             };
@@ -204,6 +207,9 @@ impl Encoder {
             (ResultItem::Warning(warning), _) if self.extras.warnings => {
                 object([("warning", self.notices.with_problems(warning))])
             }
+            (ResultItem::SnapshotEnd, _) if self.extras.snapshot_end => {
+                object([("snapshotEnd", Json::Boolean(true))])
+            }
             (ResultItem::Progress(progress), _) if self.extras.progress => {
                 object([("progress", progress.to_json())])
             }
@@ -211,6 +217,7 @@ impl Encoder {
                 ResultItem::Final(_)
                 | ResultItem::Warning(_)
                 | ResultItem::Progress(_)
+                | ResultItem::SnapshotEnd
                 | ResultItem::KeyFound(_),
                 _,
             ) => {
@@ -303,7 +310,7 @@ mod tests {
         };
         let item = ResultItem::Progress(crate::select::ScanProgress { read: 1, total: 4 });
         let encode = |progress| {
-            let extras = Extras { warnings: true, progress };
+            let extras = Extras { warnings: true, progress, snapshot_end: false };
             Encoder::begin(ResponseFormat::Lines, &result, extras).0.encode_item(&item)
         };
         assert_eq!(encode(false), "");

@@ -213,6 +213,7 @@ async fn execute(
             Start::Now(reader) => reader,
             Start::AfterCatchUp { is_push } => {
                 while let Some(progress) = views.wait(&server).await? {
+                    views.check_withheld(&server).await?;
                     client.send(vec![ResultItem::Progress(progress)]).await?;
                 }
                 Reader::open(&server, &mut query, &views, is_push).await?
@@ -244,6 +245,7 @@ async fn push(
 ) -> Outcome {
     let mut completeness = watch_partitions(&mut query, &inputs);
     let mut gate = Gate::new(server, &query, points);
+    let mut is_in_snapshot = query.starts_with_snapshot;
     let mut has_more = false;
     while !query.has_reached_limit() {
         let is_blocked = |key: &TopicPartition| query.is_blocked(&key.topic) || gate.holds(key);
@@ -275,6 +277,10 @@ async fn push(
             if is_loading { Ok(false) } else { query.tick(&backlog, now, output) }
         };
         has_more = client.compute(step).await?;
+        if is_in_snapshot && !is_loading && !has_more && !query.has_reached_limit() {
+            is_in_snapshot = false;
+            client.send(vec![ResultItem::SnapshotEnd]).await?;
+        }
     }
     Ok("Limit Reached")
 }

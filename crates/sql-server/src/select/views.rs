@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_sql::SqlState;
 use ottla_sql::executor::FailedRows;
-use ottla_sql::row_error::{OnError, row_error};
+use ottla_sql::row_error::{OnError, operation_error, row_error};
 
 use super::ScanProgress;
 use super::warnings::Warning;
@@ -137,10 +137,30 @@ impl AwaitedViews {
         let mut known = self.session.floor();
         known.extend(floor);
         let summary = "The query cannot read its views in a consistent state.";
-        let point =
-            points.at_least(known).await.map_err(|error| self.flush_error(summary, error))?;
+        let failure = async {
+            loop {
+                if let Err(error) = Box::pin(self.check_withheld(points.server())).await {
+                    return error;
+                }
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+        };
+        let point = tokio::select! {
+            biased;
+            point = points.at_least(known) => point.map_err(|error| self.flush_error(summary, error))?,
+            error = failure => return Err(error),
+        };
         self.add_seen(offsets::from_frontier(point.frontier()));
         Ok(point)
+    }
+
+    /// Fails if a view publishes nothing because it has failed rows.
+    pub async fn check_withheld(&self, server: &Server) -> Result<(), ApiError> {
+        let mut views = self.names.iter().filter_map(|name| RunningView::find(server, name));
+        if views.any(|view| view.is_withholding(server)) {
+            self.check_failures(server, Duration::ZERO).await?;
+        }
+        Ok(())
     }
 
     /// Keeps the session's later queries from seeing an earlier state.
@@ -173,8 +193,16 @@ impl AwaitedViews {
             })?;
             match failed.count {
                 0 => {}
+                _ if view.on_error(server) == OnError::Fail && view.is_withholding(server) => {
+                    // No session can go without the rows, because the topic has no later changes.
+                    return Err(self
+                        .failure(&view.name, &failed, operation_error(&failed.message))
+                        .into());
+                }
                 _ if self.on_error == OnError::Fail && view.on_error(server) == OnError::Fail => {
-                    return Err(self.failure(&view.name, &failed).into());
+                    return Err(self
+                        .failure(&view.name, &failed, row_error(&failed.message))
+                        .into());
                 }
                 _ if !self.shows_causes => {
                     skipped.push(format!("A view skips rows. {HIDDEN_CAUSE}"))
@@ -192,7 +220,7 @@ impl AwaitedViews {
 
     /// Waits until [`check_failures`](Self::check_failures) finds a failed row.
     pub async fn wait_for_failure(&self, server: &Server) -> ApiError {
-        while !self.names.is_empty() && self.on_error == OnError::Fail {
+        while !self.names.is_empty() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if let Err(error) = self.check_failures(server, CHECK_INTERVAL).await {
                 return error;
@@ -201,8 +229,12 @@ impl AwaitedViews {
         std::future::pending().await
     }
 
-    fn failure(&self, name: &str, failed: &FailedRows) -> ottla_sql::Error {
-        let error = row_error(&failed.message);
+    fn failure(
+        &self,
+        name: &str,
+        failed: &FailedRows,
+        error: ottla_sql::Error,
+    ) -> ottla_sql::Error {
         if !self.shows_causes {
             let message = format!("A view has a row that cannot be computed. {HIDDEN_CAUSE}");
             return ottla_sql::Error { message, state: SqlState::DataException, ..error };

@@ -9,10 +9,11 @@
 //! left. Each round of barriers moves the rows through one more shuffle. None of this depends on
 //! which server runs a task, or on the input becoming silent.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Error, ProducerRecord, TopicPartition};
-use ottla_sql::cuts::{CutRecord, Mark};
+use ottla_sql::cuts::{CutRecord, Mark, MarkStatus};
 use ottla_sql::executor::barrier;
 use tokio::time::Instant;
 
@@ -103,7 +104,7 @@ pub(super) async fn complete_replacement(server: &Server, view: &RunningView) ->
     let partitions = offsets::partitions(&server.admin, &[topic]).await?;
     let mut ends = offsets::high_watermarks(&server.admin, &partitions).await?;
     let is_complete = |mark: &Mark, ends: &Offsets| {
-        mark.is_final && offsets::shortfall(&mark.frontier, ends) == 0
+        mark.status != MarkStatus::Replacing && offsets::shortfall(&mark.frontier, ends) == 0
     };
     loop {
         let request = ends.iter().map(|(key, end)| (key.partition, *end)).collect();
@@ -136,13 +137,17 @@ async fn wait_for_mark(
     loop {
         let mark = server.cuts.history.last_mark(&query.sink_topic);
         let mark = mark.filter(|mark| *mark.writer == *query.config.application_id());
-        if mark.is_some_and(|mark| offsets::shortfall(&mark.frontier, &ends) == 0) {
+        let has_reached = |mark: Arc<Mark>| {
+            offsets::shortfall(&mark.frontier, &ends) == 0 && has_current_topics(server, &mark)
+        };
+        if mark.is_some_and(has_reached) {
             report(0);
             return Ok(());
         }
         if tokio::time::timeout_at(check_at, changes.changed()).await.is_err()
             || Instant::now() >= check_at
         {
+            server.admin.cluster().invalidate_metadata();
             // Only the commits show the progress of a long step.
             let positions = offsets::positions(&server.admin, query, &sources).await?;
             report(offsets::distance(&positions, &ends).max(1));
@@ -150,6 +155,15 @@ async fn wait_for_mark(
             check_at = Instant::now() + POLL_INTERVAL_MAX;
         }
     }
+}
+
+/// Returns false if a mark's offsets belong to a topic that has been deleted and created again.
+fn has_current_topics(server: &Server, mark: &Mark) -> bool {
+    let image = server.admin.cluster().metadata();
+    mark.topic_ids.iter().all(|(topic, id)| {
+        let current = image.topic_id(topic);
+        current.is_zero() || *current.as_bytes() == id.to_be_bytes()
+    })
 }
 
 /// Waits until the view has read its sources up to `ends`. Like the following functions, it passes

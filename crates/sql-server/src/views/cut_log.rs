@@ -12,7 +12,7 @@ use ottla_state_topic::StateTopic;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::{RETRY_BACKOFF, offsets};
+use super::{RETRY_BACKOFF, RunningView, offsets};
 use crate::persistent::create_compacted;
 use crate::server::Server;
 
@@ -67,8 +67,14 @@ impl CutLog {
     }
 }
 
-/// Tells the history which views are running.
-pub(super) fn update_writers(server: &Server) {
+/// Tells the history which views are running, and the views what to do about failed rows.
+pub(super) fn update_views(server: &Server) {
+    for name in server.metastore().engine.catalog.sources.keys() {
+        if let Some(view) = RunningView::find(server, name) {
+            view.steps().inspect(|steps| steps.set_on_error(view.on_error(server)));
+            view.query.streams().inspect(|streams| streams.wake());
+        }
+    }
     let queries = server.queries();
     let stepped =
         queries.iter().map(|running| &running.query).filter(|query| query.monitor.steps.is_some());

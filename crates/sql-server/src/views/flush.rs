@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use ottla_client::{Error, TopicPartition};
+use ottla_sql::row_error::OnError;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -152,7 +153,8 @@ fn affected_views<'v>(views: &'v [RunningView], written: &[&'v str]) -> Vec<Affe
 }
 
 /// Waits until the views show the records before `ends`. Returns false if that is uncertain, because
-/// a view has read them but was then paused, or has been terminated. Its readers get a warning.
+/// a view has read them but was then paused, has been terminated, or reads a view with a failed row. Its
+/// readers get a warning or an error.
 async fn wait_for_views(
     server: &Server,
     mut pending: Vec<&Affected<'_>>,
@@ -205,10 +207,26 @@ async fn wait_for_view(
             reason = progress.wait_until_blocked(&subject, || obstacle(&view)) => {
                 return Err(FlushError::Blocked(reason));
             }
+            () = wait_until_withheld(server, &view) => return Ok(false),
             () = view.query.wait_until_stopped() => sleep(POLL_INTERVAL_MAX).await,
         }
     }
     Ok(false)
+}
+
+/// Completes once a failed row keeps the view from getting its input, or from catching up.
+async fn wait_until_withheld(server: &Server, view: &RunningView) {
+    loop {
+        let mut lineage = view.lineage(server);
+        lineage.retain(|input| input.name != view.name || !view.has_caught_up());
+        if lineage
+            .iter()
+            .any(|one| one.is_withholding(server) && one.on_error(server) == OnError::Fail)
+        {
+            return;
+        }
+        sleep(POLL_INTERVAL_MAX).await;
+    }
 }
 
 /// The number of offsets that a wait still needs, and when that number last changed.

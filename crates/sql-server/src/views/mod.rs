@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::{Error, ErrorCode};
+use ottla_sql::cuts::MarkStatus;
 use ottla_sql::executor::Steps;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -94,6 +95,18 @@ impl RunningView {
     /// Returns the view's steps, if it advances from cut to cut.
     pub fn steps(&self) -> Option<&Steps> {
         self.query.query.monitor.steps.as_ref()
+    }
+
+    /// Returns true if the view has stopped publishing, because it has a failed row.
+    pub fn is_withholding(&self, server: &Server) -> bool {
+        let mark = server.cuts.history.last_mark(&self.query.query.sink_topic);
+        mark.is_some_and(|mark| mark.status == MarkStatus::Failed)
+    }
+
+    /// Returns the views that this one reads, directly or not, and finally the view itself.
+    fn lineage(&self, server: &Server) -> Vec<Self> {
+        let names = with_inputs(server, [&self.name[..]]);
+        names.iter().filter_map(|name| Self::find(server, name)).collect()
     }
 
     fn reads(&self, topic: &str) -> bool {
@@ -189,7 +202,7 @@ pub(crate) async fn follow_all(server: Arc<Server>) {
 
 /// Starts to follow the views that are new.
 pub(crate) fn follow_new(server: &Arc<Server>) {
-    cut_log::update_writers(server);
+    cut_log::update_views(server);
     let metastore = server.metastore();
     let views = metastore.engine.catalog.sources.keys();
     for view in views.filter_map(|name| RunningView::find(server, name)) {
@@ -220,6 +233,9 @@ async fn follow(server: &Server, view: &RunningView) {
             view.steps().inspect(|steps| steps.set_replacing(false));
         } else {
             with_retries(view, || catch_up::wait(server, view)).await;
+            while view.query.leftovers.is_some() && view.is_withholding(server) {
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
             let delete_leftovers = || view.query.delete_leftovers(&server.admin, &server.producer);
             with_retries(view, delete_leftovers).await;
             with_retries(view, || catch_up::complete_replacement(server, view)).await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::catch_up::POLL_INTERVAL_MAX;
 use super::flush::Progress;
 use super::offsets::{self, Offsets};
-use super::{FlushError, RunningView, cut_log, obstacle, with_inputs};
+use super::{FlushError, RunningView, cut_log, obstacle};
 use crate::server::Server;
 
 /// How long a query waits for the latest marks before it uses those that its server has.
@@ -66,6 +66,10 @@ impl ReadPoints {
         Self { server: Arc::clone(server), names, started_at: Instant::now() }
     }
 
+    pub fn server(&self) -> &Server {
+        &self.server
+    }
+
     pub fn is_empty(&self) -> bool {
         self.names.is_empty()
     }
@@ -80,7 +84,7 @@ impl ReadPoints {
         }
     }
 
-    /// Returns the latest state, unless the running views have none in common.
+    /// Returns the latest state, unless the running views have none in common, or one has a failed row.
     pub fn latest(&self) -> Option<ReadPoint> {
         let server = &self.server;
         let history = &server.cuts.history;
@@ -90,10 +94,11 @@ impl ReadPoints {
         let mut running = Vec::new();
         for view in views.iter().filter(|view| view.steps().is_some()) {
             let topic = &view.query.query.sink_topic[..];
-            let inputs = with_inputs(server, [&view.name[..]]);
-            let mut inputs = inputs.iter().filter_map(|name| RunningView::find(server, name));
-            if inputs.any(|input| obstacle(&input).is_some()) {
+            let lineage = view.lineage(server);
+            if lineage.iter().any(|input| obstacle(input).is_some()) {
                 point.halted.extend(history.agree([topic]).into_iter().flat_map(|own| own.marks));
+            } else if lineage.iter().any(|input| input.is_withholding(server)) {
+                return None;
             } else if history.last_mark(topic).is_some()
                 || !view.has_caught_up()
                 || self.started_at.elapsed() < FIRST_MARK_TIMEOUT

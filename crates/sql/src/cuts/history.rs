@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::agreement::{SourceState, latest_agreement};
-use super::{Mark, Offsets};
+use super::{Mark, MarkStatus, Offsets};
 
 /// The number of cuts that are kept for a topic, and of marks for a view.
 const ENTRIES_MAX: usize = 1024;
@@ -62,7 +62,7 @@ impl History {
         self.marks.get(writer)?.back()
     }
 
-    /// Returns the last mark of a view's topic, even if it is not final.
+    /// Returns the last mark of a view's topic, whatever its status is.
     pub fn last_mark_of(&self, topic: &str) -> Option<&Arc<Mark>> {
         self.last_mark(self.writers.get(topic)?)
     }
@@ -72,16 +72,16 @@ impl History {
     }
 
     /// Returns the marks of a view's topic that readers may use, newest first.
-    fn final_marks(&self, topic: &str) -> impl Iterator<Item = &Arc<Mark>> + use<'_> {
+    fn published_marks(&self, topic: &str) -> impl Iterator<Item = &Arc<Mark>> + use<'_> {
         let marks = self.writers.get(topic).and_then(|writer| self.marks.get(writer));
-        marks.into_iter().flatten().rev().filter(|mark| mark.is_final)
+        marks.into_iter().flatten().rev().filter(|mark| mark.status == MarkStatus::Published)
     }
 
     pub(super) fn agree<'t>(
         &self,
         views: impl IntoIterator<Item = &'t str>,
     ) -> Option<SourceState> {
-        latest_agreement(views.into_iter().map(|topic| self.final_marks(topic)))
+        latest_agreement(views.into_iter().map(|topic| self.published_marks(topic)))
     }
 
     /// Returns the states to which a view of these topics can go from the offset `from`, in the order
@@ -109,7 +109,7 @@ impl History {
     fn state_at(&self, topics: &[Arc<str>], offset: i64) -> Option<SourceState> {
         let mut state = SourceState::default();
         for topic in topics.iter().filter(|topic| self.is_view(topic)) {
-            let mark = self.final_marks(topic).find(|mark| mark.cut <= offset)?;
+            let mark = self.published_marks(topic).find(|mark| mark.cut <= offset)?;
             let is_at_cut = self.sources(mark).all(|(topic, offsets)| {
                 self.cuts.get(topic).and_then(|cuts| at(cuts, offset)) == Some(offsets)
             });
@@ -141,7 +141,7 @@ impl History {
 
     /// Returns the last offset at which the cuts are those of a view's latest mark.
     fn reach(&self, topic: &str) -> Option<i64> {
-        let mark = self.final_marks(topic).next()?;
+        let mark = self.published_marks(topic).next()?;
         let mut reach = last_offset_with(&self.times, |time| *time < mark.span.end)?;
         for (topic, offsets) in self.sources(mark) {
             reach = reach.min(last_offset_with(self.cuts.get(topic)?, |cut| cut == offsets)?);

@@ -20,7 +20,7 @@ pub use agreement::SourceState;
 pub(crate) use history::History;
 use offsets::covers;
 pub use offsets::{Frontier, Offsets};
-pub use record::{CutRecord, Mark};
+pub use record::{CutRecord, Mark, MarkStatus};
 
 /// The topic that a cut names if it only advances the time.
 pub(crate) const CLOCK_TOPIC: &str = "";
@@ -126,7 +126,7 @@ impl Cuts {
         self.lock().history.writers.contains_key(topic)
     }
 
-    /// Returns the last mark of a view's topic, even if a replacement has not completed.
+    /// Returns the last mark of a view's topic, whatever its status is.
     pub fn last_mark(&self, topic: &str) -> Option<Arc<Mark>> {
         self.lock().history.last_mark_of(topic).cloned()
     }

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! key "cut TOPIC"            value = version:u8 (1)  offsets
-//! key "mark APPLICATION-ID"  value = version:u8 (1)  is_final:u8  cut  from_ms  until_ms  topic  (topic offsets)*
+//! key "mark APPLICATION-ID"  value = version:u8 (1)  status:u8  cut  from_ms  until_ms  topic  input*
+//! input   = topic  offsets  (0:u8 | 1:u8 topic_id:u128)
 //! offsets = count  offset*
 //! topic   = length  UTF-8
 //! ```
@@ -10,10 +11,11 @@
 //! The other numbers are varints. A tombstone removes a view's marks. A record with another key or
 //! version is ignored.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 
 use super::{Frontier, Offsets};
 use crate::stored::{read_varint, write_varint};
@@ -32,8 +34,19 @@ pub struct Mark {
     pub span: Range<i64>,
     /// The offset in the topic of cuts at which the view has stopped.
     pub cut: i64,
-    /// False while the topic may still have rows of a query that this one replaces.
-    pub is_final: bool,
+    /// The IDs of the topics that the view reads directly, where they are known.
+    pub topic_ids: BTreeMap<Arc<str>, u128>,
+    pub status: MarkStatus,
+}
+
+/// Whether a view's topic has the result. Otherwise, its mark only shows how far the view has read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MarkStatus {
+    Published = 0,
+    /// The topic may still have rows of a query that this one replaces.
+    Replacing = 1,
+    /// The view holds its changes back, because it has a failed row.
+    Failed = 2,
 }
 
 /// A record of the topic of cuts.
@@ -68,7 +81,7 @@ impl CutRecord {
         match self {
             Self::Cut(_, offsets) => write_offsets(offsets, &mut out),
             Self::Mark(mark) => {
-                out.push(mark.is_final.into());
+                out.push(mark.status as u8);
                 for number in [mark.cut, mark.span.start, mark.span.end] {
                     write_varint(number, &mut out);
                 }
@@ -76,6 +89,9 @@ impl CutRecord {
                 for (topic, offsets) in &mark.frontier {
                     write_topic(topic, &mut out);
                     write_offsets(offsets, &mut out);
+                    let id = mark.topic_ids.get(topic);
+                    out.push(id.is_some().into());
+                    out.extend(id.into_iter().flat_map(|id| id.to_be_bytes()));
                 }
             }
             Self::Removal(_) => return None,
@@ -92,21 +108,31 @@ impl CutRecord {
         let rest = &mut value.strip_prefix(&[VERSION])?;
         match kind {
             "cut" => Some(Self::Cut(name.into(), read_offsets(rest)?)),
-            "mark" => {
-                let is_final = *rest.split_off_first()? != 0;
-                let cut = read_varint(rest)?;
-                let span = read_varint(rest)?..read_varint(rest)?;
-                let topic = read_topic(rest)?;
-                let mut frontier = Frontier::new();
-                while !rest.is_empty() {
-                    frontier.insert(read_topic(rest)?, read_offsets(rest)?);
-                }
-                let mark = Mark { writer: name.into(), topic, frontier, span, cut, is_final };
-                mark.frontier.contains_key(&mark.topic).then(|| Self::Mark(Arc::new(mark)))
-            }
+            "mark" => Some(Self::Mark(Arc::new(read_mark(name, rest)?))),
             _ => None,
         }
     }
+}
+
+fn read_mark(writer: &str, rest: &mut &[u8]) -> Option<Mark> {
+    let statuses = [MarkStatus::Published, MarkStatus::Replacing, MarkStatus::Failed];
+    let mut mark = Mark {
+        writer: writer.into(),
+        status: *statuses.get(usize::from(rest.try_get_u8().ok()?))?,
+        cut: read_varint(rest)?,
+        span: read_varint(rest)?..read_varint(rest)?,
+        topic: read_topic(rest)?,
+        frontier: Frontier::new(),
+        topic_ids: BTreeMap::new(),
+    };
+    while !rest.is_empty() {
+        let topic = read_topic(rest)?;
+        mark.frontier.insert(Arc::clone(&topic), read_offsets(rest)?);
+        if rest.try_get_u8().ok()? != 0 {
+            mark.topic_ids.insert(topic, rest.try_get_u128().ok()?);
+        }
+    }
+    mark.frontier.contains_key(&mark.topic).then_some(mark)
 }
 
 fn write_topic(topic: &str, out: &mut Vec<u8>) {

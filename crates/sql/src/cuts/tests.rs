@@ -10,7 +10,15 @@ fn offsets(values: &[i64]) -> Offsets {
 fn mark(view: &str, end: i64, source: i64) -> Mark {
     let frontier = [(view.into(), offsets(&[end])), ("t".into(), offsets(&[0, source]))].into();
     let span = i64::MIN..i64::MAX;
-    Mark { writer: view.into(), topic: view.into(), frontier, span, cut: 3, is_final: true }
+    Mark {
+        writer: view.into(),
+        topic: view.into(),
+        frontier,
+        span,
+        cut: 3,
+        topic_ids: BTreeMap::new(),
+        status: MarkStatus::Published,
+    }
 }
 
 fn cuts_with(marks: impl IntoIterator<Item = Mark>) -> Cuts {
@@ -26,8 +34,14 @@ fn cuts_with(marks: impl IntoIterator<Item = Mark>) -> Cuts {
 #[test]
 fn records_keep_their_stored_format() {
     let cut = CutRecord::Cut("t".into(), offsets(&[1, 0, 2, 0]));
-    let mark = CutRecord::Mark(Arc::new(Mark { span: 4..5, ..mark("a", 1, 2) }));
-    let marked = b"\x01\x01\x06\x08\x0a\x02a\x02a\x02\x02\x02t\x04\0\x04";
+    let mark = CutRecord::Mark(Arc::new(Mark {
+        span: 4..5,
+        topic_ids: [("t".into(), 7)].into(),
+        ..mark("a", 1, 2)
+    }));
+    let marked =
+        &[&b"\x01\0\x06\x08\x0a\x02a\x02a\x02\x02\0\x02t\x04\0\x04\x01"[..], &7_u128.to_be_bytes()]
+            .concat()[..];
     for (record, key, value) in
         [(cut, "cut t", &b"\x01\x06\x02\0\x04"[..]), (mark, "mark a", marked)]
     {
@@ -54,7 +68,10 @@ fn marks_for_other_times_or_of_unfinished_replacements_do_not_agree() {
     let earlier = Mark { span: 0..7, ..mark("a", 1, 5) };
     let later = Mark { span: 7..9, ..mark("b", 1, 5) };
     assert_eq!(cuts_with([earlier, later]).agree(["a", "b"]), None);
-    assert_eq!(cuts_with([Mark { is_final: false, ..mark("a", 1, 5) }]).agree(["a"]), None);
+    assert_eq!(
+        cuts_with([Mark { status: MarkStatus::Replacing, ..mark("a", 1, 5) }]).agree(["a"]),
+        None
+    );
 }
 
 #[test]

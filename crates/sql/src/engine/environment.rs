@@ -14,9 +14,13 @@ pub(super) const VIEW_SETTINGS: [(&str, &str); 3] = [
     ("isolation.level", "read_committed"),
     ("processing.guarantee", "exactly_once_v2"),
 ];
-/// The settings that put all tasks of a view into one thread.
-const STEP_SETTINGS: [(&str, &str); 3] =
-    [("num.stream.threads", "1"), ("group.protocol", "classic"), (SINGLE_THREAD, "true")];
+/// The settings that put all tasks of a view into one thread, and spread the views over the servers.
+const STEP_SETTINGS: [(&str, &str); 4] = [
+    ("num.stream.threads", "1"),
+    ("group.protocol", "classic"),
+    (SINGLE_THREAD, "true"),
+    ("ottla.assignment.single.thread.spread", "true"),
+];
 /// The defaults that differ for a materialized view. A transaction may last as long as a broker's
 /// failover, each commit waits for the producer, and a new source partition is read promptly.
 const VIEW_DEFAULTS: [(&str, &str); 3] = [

@@ -205,7 +205,8 @@ impl Engine {
         let result = plan.result();
         let key = result.key.clone().filter(|_| sink.kind == SourceKind::Table);
         Some(SteppedView {
-            cuts: self.cuts.clone().filter(|_| sink.view.is_some())?,
+            cuts: self.cuts.clone()?,
+            on_error: sink.view.as_ref()?.on_error,
             writer: application_id.into(),
             topic: sink.format.topic[..].into(),
             key_columns: key.iter().flatten().map(|index| result.columns[*index].clone()).collect(),

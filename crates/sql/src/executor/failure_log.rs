@@ -15,6 +15,8 @@
 //!   the task's partition.
 //! - In the store, [`TOTAL_KEY`] for the task, and for a row, [`ROW_PREFIX`] and its [`RowId`] as
 //!   eight big-endian bytes. The rows that are never retracted share the ID 0.
+//!
+//! The value of [`REJECTIONS_KEY`] has the part of the task's count that its topic has rejected.
 
 use std::collections::BTreeSet;
 
@@ -32,9 +34,10 @@ use crate::processing_errors::ErrorReporter;
 /// Ends the name of a failure topic.
 pub const FAILURE_TOPIC_SUFFIX: &str = "-failed-rows-changelog";
 const CHANGES_BYTES_MAX: usize = 16 << 20;
-/// Both are in the stage's own namespace.
+/// These are in the stage's own namespace.
 const TOTAL_KEY: [u8; 3] = [0, 0, 4];
 const ROW_PREFIX: [u8; 3] = [0, 0, 5];
+const REJECTIONS_KEY: [u8; 3] = [0, 0, 7];
 
 impl FailedRows {
     /// Reads the value of a record in a failure topic.
@@ -69,8 +72,10 @@ pub(crate) struct FailureLog {
     memory: Option<MemoryState>,
     /// The input and the offset of the first record that such a task has consumed.
     start: Option<(usize, i64)>,
-    /// Whether the store has any failed row.
-    has_stored: bool,
+    /// The number of failed rows in the store.
+    stored: i64,
+    /// The number of a table's keys whose rows are rejected, including the changes.
+    rejections: i64,
     /// The keys of a table whose rows have been rejected since the last commit.
     rejected: BTreeSet<RowId>,
     /// The keys whose stored rejections have been retracted since the last commit.
@@ -91,14 +96,18 @@ impl FailureLog {
             changes: FailureChanges::default(),
             memory: (!has_store).then(MemoryState::default),
             start: None,
-            has_stored: false,
+            stored: 0,
+            rejections: 0,
             rejected: BTreeSet::new(),
             retracted: BTreeSet::new(),
         }
     }
 
     pub(super) fn restore(&mut self, state: &mut dyn State) -> Result<()> {
-        self.has_stored = self.memory.is_none() && state.get(&TOTAL_KEY)?.is_some();
+        if self.memory.is_none() {
+            self.stored = FailedRows::load(state, &TOTAL_KEY)?.count;
+            self.rejections = FailedRows::load(state, &REJECTIONS_KEY)?.count;
+        }
         Ok(())
     }
 
@@ -118,21 +127,32 @@ impl FailureLog {
     pub fn reject(&mut self, key: &[u8], message: &str) {
         let id = key_id(key);
         assert!(self.rejected.insert(id), "a key's earlier rejection is retracted first");
+        self.rejections += 1;
         self.add(Failure::retractable(message, id, 1), &[]);
     }
 
     /// Retracts a key's rejection, because the key has changed again. Returns false if it has none.
     pub fn retract_rejection(&mut self, key: &[u8], state: &mut dyn State) -> Result<bool> {
-        if !self.has_stored && self.rejected.is_empty() {
+        if self.stored == 0 && self.rejected.is_empty() {
             return Ok(false);
         }
         let id = key_id(key);
         let is_rejected = self.rejected.remove(&id)
             || state.get(&row_key(id))?.is_some() && self.retracted.insert(id);
         if is_rejected {
+            self.rejections = (self.rejections - 1).max(0);
             self.add(Failure::retractable("", id, -1), &[]);
         }
         Ok(is_rejected)
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    /// Returns true if the last save has left failed rows that no write has caused.
+    pub(super) fn has_uncomputed_rows(&self) -> bool {
+        self.stored > self.rejections
     }
 
     /// Returns true if the task should commit, to free the memory of the changes.
@@ -174,7 +194,11 @@ impl FailureLog {
             None => String::new(),
         };
         total.store(state, &TOTAL_KEY)?;
-        self.has_stored = self.memory.is_none() && total.count > 0;
+        FailedRows { count: self.rejections, message: String::new() }
+            .store(state, &REJECTIONS_KEY)?;
+        if self.memory.is_none() {
+            self.stored = total.count;
+        }
         let record = OutputRecord {
             partition: Some(0),
             key: Some(Bytes::from(key)),

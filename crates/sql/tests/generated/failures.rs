@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use ottla_sim_support::{SeedGuard, SimRng, seeds};
 use ottla_sql::Engine;
-use ottla_sql::cuts::Cuts;
+use ottla_sql::cuts::{Cuts, MarkStatus};
 use ottla_sql::engine::{ResultRow, SelectPlan, StandardClientQuery, ViewStores};
 use ottla_sql::executor::{FailedRows, statement_error};
 use ottla_sql::json::Json;
-use ottla_sql::row_error::ON_ERROR_SETTING;
+use ottla_sql::parser::syntax::SourceKind;
+use ottla_sql::row_error::{ON_ERROR_SETTING, OnError};
 use ottla_sql::rules::Language;
 
 use crate::client::parse_select;
@@ -173,10 +174,31 @@ fn check(seed: u64, (text, failed_rows): Case) -> Outcome<()> {
     simulation.start(&engine, &view)?;
     let rng = SimRng::new(seed);
     let mut model = Model::default();
+    let steps = view.monitor.steps.as_ref().ok_or("the view has no steps")?;
+    let is_table = engine.catalog.sources["RESULT"].kind == SourceKind::Table;
     for _ in 0..6 {
         let input: Vec<_> = (0..8).map(|_| random_change(&rng, &mut model)).collect();
         simulation.run(&input)?;
         simulation.restart_some()?;
+        if is_table && failed_rows(&model) > 0 {
+            simulation.run(&[])?;
+            let mark = simulation.cluster.cuts.marks.last().ok_or("no mark")?;
+            assert_eq!(mark.status, MarkStatus::Failed, "{text}");
+            let published = simulation.cluster.topics.records(&view.sink_topic).count();
+            // No state with the failed rows is published, however the other rows change.
+            model.s.push(Some(1));
+            model.b.insert(KEYS, Some(7));
+            simulation
+                .run(&[message("s", 0, Some("1".into())), message("b", KEYS, Some("7".into()))])?;
+            assert_eq!(
+                simulation.cluster.topics.records(&view.sink_topic).count(),
+                published,
+                "{text}"
+            );
+            steps.set_on_error(OnError::Skip);
+            simulation.run(&[])?;
+            steps.set_on_error(OnError::Fail);
+        }
         let topics = &simulation.cluster.topics;
         let expected = failed_rows(&model);
 

@@ -273,8 +273,12 @@ impl RunningTask {
                 self.task.set_lag(&partition.0, lag);
                 end = lag.map(|lag| *position as i64 + lag);
             }
-            let fetched =
-                ReadPosition { offset: *position as i64, end, compaction_horizon: *horizon };
+            let fetched = ReadPosition {
+                offset: *position as i64,
+                end,
+                compaction_horizon: *horizon,
+                topic_id: None,
+            };
             self.task.set_fetched(&partition.0, Some(fetched));
         }
         for _ in 0..limit() {

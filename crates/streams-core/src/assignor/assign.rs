@@ -40,6 +40,8 @@ pub struct AssignmentConfig {
     /// `ottla.assignment.single.thread`: whether one thread runs all active tasks. This takes
     /// precedence over a custom assignor.
     pub is_single_thread: bool,
+    /// With `ottla.assignment.single.thread.spread`, the text that determines the thread's process.
+    pub spread_key: Option<String>,
     /// Client and partition racks.
     pub racks: RackAwareness,
     /// The group leader's process ID. The leader triggers the probing rebalance.
@@ -58,6 +60,7 @@ impl Default for AssignmentConfig {
             rack_aware_assignment_tags: Vec::new(),
             is_sticky: false,
             is_single_thread: false,
+            spread_key: None,
             racks: RackAwareness::default(),
             leader: ProcessId::default(),
             now_ms: 0,
@@ -114,8 +117,7 @@ pub fn assign_with(
     let has_lags = stateful.iter().all(|task| tasks.tasks[task].end_offset_sum.is_some());
     let standbys = config.num_standby_replicas;
     let is_probing = if config.is_single_thread {
-        single_thread::assign(&states, &mut assigned, tasks, &stateful, standbys);
-        false
+        single_thread::assign(&states, &mut assigned, tasks, &stateful, config)
     } else if let Some(assignor) = assignor {
         custom::assign(assignor, tasks, &states, &mut assigned)?;
         false

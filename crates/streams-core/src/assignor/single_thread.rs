@@ -8,25 +8,40 @@ use std::collections::BTreeSet;
 
 use super::client::Client;
 use super::threads::ThreadTasks;
-use super::{ClientState, GroupedTasks, Member, RUNNING};
+use super::{AssignmentConfig, ClientState, GroupedTasks, Member, RUNNING};
+use crate::hash::murmur3;
 use crate::task::TaskId;
 
 /// Gives all tasks to the process that already runs the most partitions, or else to the one that has
-/// the least to restore. The next `standby_count` processes get all stateful tasks as standbys.
+/// the least to restore. The next processes get all stateful tasks as standbys.
+///
+/// With a spread key, the process whose hash is highest is preferred. Returns true if that process
+/// only has standbys, because it must first restore the state.
 pub(super) fn assign(
     states: &[&ClientState],
     clients: &mut [Client],
     tasks: &GroupedTasks,
     stateful: &BTreeSet<TaskId>,
-    standby_count: usize,
-) {
+    config: &AssignmentConfig,
+) -> bool {
     let mut ranked: Vec<_> = states.iter().zip(clients).collect();
     ranked.sort_by_key(|(state, client)| {
         (Reverse(state.members.iter().map(owned_count).max()), records_to_restore(client))
     });
+    let mut is_warming_up = false;
+    if let Some(key) = &config.spread_key {
+        let hash =
+            |index: &usize| murmur3(&[key.as_bytes(), &ranked[*index].0.process_id.0].concat());
+        let preferred = (0..ranked.len()).max_by_key(hash).expect("the group has a member");
+        let lag = records_to_restore(ranked[preferred].1);
+        is_warming_up = preferred > 0 && lag > config.acceptable_recovery_lag.cast_unsigned();
+        ranked[usize::from(is_warming_up)..=preferred].rotate_right(1);
+    }
+    let standby_count = config.num_standby_replicas.max(is_warming_up.into());
     let mut ranked = ranked.into_iter().map(|(_, client)| client);
     ranked.next().expect("the group has a member").active = tasks.tasks.keys().copied().collect();
     ranked.take(standby_count).for_each(|client| client.standby.clone_from(stateful));
+    is_warming_up
 }
 
 /// Gives a process's tasks to the thread that already runs the most partitions. The result is in the

@@ -93,6 +93,8 @@ pub const KEYS: &[Key] = &[
     Key::new("num.stream.threads", Int, "Number of threads that run tasks.").or("1"),
     Key::new("ottla.assignment.single.thread", Boolean, "One thread of one instance runs all active tasks, so that `ottla.repartition.keep.order` covers all of them. Takes precedence over `task.assignor.class`.")
         .or("false"),
+    Key::new("ottla.assignment.single.thread.spread", Boolean, "With `ottla.assignment.single.thread`, the tasks move to an instance that the application ID determines, once it has their state. Several applications then spread over the same instances.")
+        .or("false"),
     Key::new("ottla.repartition.keep.order", Boolean, "Preserves timestamp order across repartition topics among the tasks of a thread.")
         .or("false"),
     Key::new("poll.ms", Long, "How long a poll waits for records.").or("100"),

@@ -103,10 +103,12 @@ impl Worker<'_> {
         let consumer = &mut self.consumer;
         self.shared.tasks.lock().set_fetched(|partition| {
             let offset = consumer.position(partition).now_or_never()?.ok()?;
+            let topic_id = consumer.topic_id(partition).filter(|id| !id.is_zero());
             Some(ReadPosition {
                 offset,
                 end: consumer.lag(partition).map(|lag| offset + lag),
                 compaction_horizon: consumer.compaction_horizon(partition),
+                topic_id: topic_id.map(|id| u128::from_be_bytes(*id.as_bytes())),
             })
         });
     }

@@ -74,12 +74,13 @@ fn check_totals(session: &mut Session, reads: usize, moved: &mut u64) {
 }
 
 fn check_committed_totals(platform: &Platform) {
-    let arguments =
-        "--topic total --from-beginning --isolation-level read_committed --timeout-ms 3000";
-    let records = platform.cluster.tool("console-consumer", &Vec::from_iter(arguments.split(' ')));
-    let totals: Vec<_> = records.lines().filter(|line| line.starts_with('{')).collect();
-    assert!(totals.len() > 3, "{records}");
-    assert_eq!(totals.iter().find(|line| !line.starts_with(r#"{"total":0,"#)), None);
+    platform.run(
+        "CREATE STREAM versions (total BIGINT) WITH (KAFKA_TOPIC='total', VALUE_FORMAT='JSON');",
+    );
+    assert_eq!(
+        platform.rows("SELECT COUNT(*) > 3, MIN(total), MAX(total) FROM versions;"),
+        ["true,0,0"]
+    );
 }
 
 #[test]

@@ -24,17 +24,19 @@ fn a_view_fails_on_all_servers_until_its_row_is_corrected_also_after_a_restart()
          CREATE MATERIALIZED VIEW total AS SELECT SUM(share) AS share FROM shares;"
     ));
     let error = platform.refusal("SELECT * FROM total;");
-    for part in ["The view SHARES has failed", "by zero", "ottla.on_error", "ON_ERROR='skip'"] {
+    for part in ["The view SHARES has failed", "by zero", "ON_ERROR='skip'"] {
         assert!(error.contains(part), "{error}");
     }
     for query in ["SELECT * FROM shares WHERE id = 'a';", "SUBSCRIBE shares LIMIT 1;"] {
         wait_for_error(&platform, query, "by zero");
     }
     let request = json!({ "sql": "SELECT * FROM shares;" }).to_string();
-    let response = platform.servers[0].request_ok("POST", "/query-stream", &request);
+    let response = platform.servers[0].request("POST", "/query-stream", &request);
+    let (_, response) = response.expect("the server responds");
     assert!(response.contains(r#""sqlState":"22012""#), "{response}");
-    let skipping = platform.run("SET ottla.on_error = 'skip'; SELECT * FROM total;");
-    assert!(skipping.ends_with("share\n5\n"), "{skipping}");
+    // The view has published nothing, so a session cannot go without the row.
+    wait_for_error(&platform, "SET ottla.on_error = 'skip'; SELECT * FROM total;", "by zero");
+    platform.run("FLUSH;");
 
     platform.run("PAUSE shares;");
     platform.kill_and_restart(0);

@@ -35,7 +35,7 @@ fn lag_includes_the_records_behind_an_open_transaction() {
     let open = [ProducerRecord::new("events", "1,a").with_partition(0)];
     platform.produce_aborted_after(open.into_iter(), || {
         Session::connect(&platform.servers[0]).rows("INSERT INTO events VALUES (2, 'b');");
-        assert!(platform.view("NOTES")["lag"].as_i64() >= Some(1));
+        assert!(tokio::task::block_in_place(|| platform.view("NOTES"))["lag"].as_i64() >= Some(1));
     });
     until_true("the view has no lag", || platform.view("NOTES")["lag"] == 0);
 }
@@ -54,4 +54,49 @@ fn views_continue_after_the_topic_of_cuts_is_deleted() {
         session.rows("INSERT INTO events VALUES (2, 'b'); SELECT COUNT(*) FROM notes;"),
         ["2"]
     );
+}
+
+#[test]
+fn a_subscription_marks_the_end_of_its_initial_rows_on_request() {
+    let platform = Platform::start(1, 1);
+    platform.run(&format!("{DEFINITIONS} INSERT INTO events VALUES (1, 'a'); FLUSH;"));
+    let server = &platform.servers[0];
+    let request = r#"{"sql": "SUBSCRIBE (SELECT id FROM notes) LIMIT 2;"}"#;
+    std::thread::scope(|scope| {
+        let paths = ["/query-stream?snapshotEnd=true", "/query-stream"];
+        let [marked, plain] =
+            paths.map(|path| scope.spawn(|| server.request_ok("POST", path, request)));
+        until_true("both have started", || {
+            platform.run("SHOW QUERIES;").matches("PUSH").count() == 2
+        });
+        // A subscription has chosen its first state by the time that a read has completed.
+        platform.run("SELECT * FROM notes; INSERT INTO events VALUES (2, 'b');");
+        let items = |response: String| Vec::from_iter(response.lines().skip(1).map(str::to_owned));
+        assert_eq!(
+            items(marked.join().expect("no panic")),
+            ["[1]", r#"{"snapshotEnd":true}"#, "[2]"]
+        );
+        assert_eq!(items(plain.join().expect("no panic")), ["[1]", "[2]"]);
+    });
+}
+
+#[test]
+fn a_view_whose_source_is_gone_stays_failed() {
+    let platform = Platform::start(1, 1);
+    platform.run(&format!("{DEFINITIONS} FLUSH;"));
+    platform.cluster.tool("topics", &["--delete", "--topic", "events"]);
+    let request = r#"{"ksql": "EXPLAIN VIEW_NOTES_1;"}"#;
+    let failures =
+        || platform.servers[0].request_ok("POST", "/ksql", request).matches("errorMessage").count();
+    until_true("the view has failed", || platform.view("NOTES")["status"] == "ERROR");
+    until_true("the view has failed twice more", || {
+        assert_eq!(platform.view("NOTES")["status"], "ERROR");
+        failures() >= 3
+    });
+    platform.cluster.retry_tool(
+        1,
+        "topics",
+        &["--create", "--topic", "events", "--partitions", "3"],
+    );
+    until_true("the view runs", || platform.view("NOTES")["status"] == "INCOMPLETE");
 }

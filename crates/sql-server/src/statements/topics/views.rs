@@ -129,7 +129,9 @@ pub(super) async fn check_rebuildable(
     let Some(topic) = lost else { return Ok(()) };
     let message = format!(
         "Cannot replace {name}, because the topic {topic} no longer has all the records that the view \
-         has read. Create a view with another name, or run DROP MATERIALIZED VIEW {} first.",
+         has read. To keep its rows, build on it with another view: CREATE MATERIALIZED VIEW name AS \
+         SELECT … FROM {0}; To start again from the records that exist, run DROP MATERIALIZED VIEW \
+         {0} first.",
         quoted(name)
     );
     Err(ApiError::new(BAD_STATEMENT, message))

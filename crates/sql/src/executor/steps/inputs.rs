@@ -55,6 +55,10 @@ impl Partition {
         }
         self.inherited_horizon = self.inherited_horizon.min(position.end.unwrap_or(i64::MAX));
         self.consumed = self.consumed.min(position.offset);
+        let ids = previous.and_then(|previous| previous.topic_id).zip(position.topic_id);
+        if ids.is_some_and(|(old, new)| old != new) {
+            return Movement::Backward;
+        }
         match previous.map_or(position.offset, |previous| previous.offset) {
             offset if offset < position.offset => Movement::Forward,
             offset if offset > position.offset => Movement::Backward,
@@ -79,6 +83,12 @@ impl Input {
 
     pub fn has_all_tasks(&self) -> bool {
         (0..self.partition_count).all(|partition| self.partitions.contains_key(&partition))
+    }
+
+    /// Returns the ID of the topic, unless the tasks disagree because it has just been recreated.
+    pub fn topic_id(&self) -> Option<u128> {
+        let mut ids = self.partitions.values().filter_map(|one| one.position?.topic_id);
+        ids.next().filter(|first| ids.all(|id| id == *first))
     }
 
     pub fn knows_ends(&self) -> bool {

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ViewRows;
 use crate::cuts::Mark;
+use crate::row_error::OnError;
 pub(super) use held::HeldChanges;
 pub(super) use stage::SteppedStage;
 pub(crate) use stepper::SteppedView;
@@ -29,6 +30,11 @@ impl Steps {
     /// Sets whether the view's topic may still have rows of a query that it replaces.
     pub fn set_replacing(&self, is_replacing: bool) {
         self.lock().set_replacing(is_replacing);
+    }
+
+    /// Sets whether the view publishes changes while it has a failed row.
+    pub fn set_on_error(&self, on_error: OnError) {
+        self.lock().set_on_error(on_error);
     }
 
     /// Returns the view's rows as of a recent mark, if this server runs the view.

@@ -9,10 +9,14 @@ use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, OutputEnds};
 use super::Steps;
 use super::stepper::{Phase, TaskKey};
 use crate::executor::dataflow::Dataflow;
+use crate::executor::failure_log::FailureLog;
 use crate::executor::physical::Stage;
 use crate::executor::result::RESULT_STORE;
 use crate::executor::shuffle::numbered_barrier;
 use crate::executor::stage::{StageInput, StageOutput};
+
+/// A key in the main stage's own namespace, which exists if a row has failed in a source task.
+const SOURCE_FAILURES_KEY: [u8; 3] = [0, 0, 8];
 
 pub(in crate::executor) struct SteppedStage {
     steps: Steps,
@@ -82,6 +86,9 @@ impl SteppedStage {
         } else {
             !self.is_emitting && !self.dataflow.has_deferred()
         };
+        if is_done && phase == Phase::Settling {
+            self.save_failures(context)?;
+        }
         let mut stepper = self.steps.lock();
         if let Some(round) = stepper.take_barrier(partition) {
             context.send_to_peer(0, partition, numbered_barrier(round));
@@ -156,9 +163,26 @@ impl SteppedStage {
         Ok(())
     }
 
+    /// Counts the failed rows of a flushed dataflow.
+    fn save_failures(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let Some(failures) = &mut self.output.failures else { return Ok(()) };
+        failures.save(context)?;
+        if self.output.held.is_some() {
+            let mut stepper = self.steps.lock();
+            if stepper.has_source_failures && context.get(&SOURCE_FAILURES_KEY)?.is_none() {
+                context.put(&SOURCE_FAILURES_KEY, Some(&[1]))?;
+            }
+            stepper.set_failures(context.partition(), failures.has_uncomputed_rows());
+        }
+        Ok(())
+    }
+
     fn report_output(&mut self) {
         if std::mem::take(&mut self.output.has_uncommitted) {
-            self.steps.lock().on_output();
+            let mut stepper = self.steps.lock();
+            stepper.on_output();
+            let failures = self.output.failures.as_ref().filter(|_| self.stage != Stage::Main);
+            stepper.has_source_failures |= failures.is_some_and(FailureLog::has_changes);
         }
     }
 
@@ -188,6 +212,7 @@ impl BatchProcessor for SteppedStage {
         self.task = Some(task);
         if let Some(held) = &mut self.output.held {
             held.restore(context)?;
+            self.steps.lock().has_source_failures |= context.get(&SOURCE_FAILURES_KEY)?.is_some();
         }
         self.input.init(&mut self.dataflow, &mut self.output, context)
     }
@@ -241,6 +266,8 @@ impl BatchProcessor for SteppedStage {
         }
         let has_more = self.dataflow.save(&mut self.output.host(&[], context))?;
         self.is_emitting |= has_more;
+        self.report_output();
+        self.save_failures(context)?;
         let is_consistent = !has_more
             && !self.dataflow.has_deferred()
             && self.output.held.as_ref().is_some_and(|held| !held.has_stored())
@@ -249,9 +276,7 @@ impl BatchProcessor for SteppedStage {
             self.publish(context)?;
         }
         self.store_held(context)?;
-        if let Some(failures) = &mut self.output.failures {
-            failures.save(context)?;
-        }
+        self.save_failures(context)?;
         self.output.outbox.commit(context)?;
         self.output.has_uncommitted = false;
         match &mut self.input {

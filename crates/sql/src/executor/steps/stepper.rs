@@ -17,6 +17,7 @@ use ottla_streams_core::task::batch::{OutputEnds, ReadPosition};
 use super::inputs::{Input, Movement, Partition};
 use crate::cuts::{Cuts, Mark, SourceState};
 use crate::executor::ViewRows;
+use crate::row_error::OnError;
 use crate::types::Columns;
 use choice::Chooser;
 use marks::Marker;
@@ -36,6 +37,7 @@ pub(crate) struct SteppedView {
     /// The result columns that make up the key, if the result is a table.
     pub key: Option<Vec<usize>>,
     pub key_columns: Columns,
+    pub on_error: OnError,
 }
 
 /// Identifies a task. The order is that of their turns.
@@ -66,6 +68,8 @@ struct MainTask {
     is_done: bool,
     barrier: Barrier,
     due_at: Option<i64>,
+    /// Whether the task has a row that it cannot compute.
+    has_failures: bool,
     /// The task's part of the result, as of the last commit.
     rows: Option<Arc<dyn StoreSnapshot>>,
 }
@@ -95,6 +99,11 @@ pub(in crate::executor) struct Stepper {
     has_uncommitted: bool,
     /// Whether some task has not had a turn since there was something new to do.
     has_news: bool,
+    on_error: OnError,
+    /// Whether a source task has ever found a row that fails. Such a row is never retracted.
+    pub has_source_failures: bool,
+    /// Whether the current step leaves its changes unpublished, because of a failed row.
+    is_withheld: bool,
     chooser: Chooser,
     marker: Marker,
 }
@@ -123,6 +132,9 @@ impl Stepper {
             round: 0,
             has_uncommitted: false,
             has_news: false,
+            on_error: view.on_error,
+            has_source_failures: false,
+            is_withheld: false,
             chooser: Chooser::new(view.cuts.clone(), topics, uses_clock),
             marker: Marker::new(view, uses_clock),
         }
@@ -189,6 +201,12 @@ impl Stepper {
 
     pub fn set_replacing(&mut self, is_replacing: bool) {
         if self.marker.set_replacing(is_replacing) {
+            self.chooser.repeat();
+        }
+    }
+
+    pub fn set_on_error(&mut self, on_error: OnError) {
+        if std::mem::replace(&mut self.on_error, on_error) != on_error {
             self.chooser.repeat();
         }
     }
@@ -297,10 +315,21 @@ impl Stepper {
         main.due_at = due_at;
     }
 
+    /// Notes whether a stateful task of a table has rows that it cannot compute.
+    pub fn set_failures(&mut self, partition: i32, has_failures: bool) {
+        let has_source_failures = self.has_source_failures;
+        self.main(partition).has_failures = has_failures || has_source_failures;
+    }
+
+    fn has_failed(&self) -> bool {
+        self.on_error == OnError::Fail && self.mains.values().any(|main| main.has_failures)
+    }
+
     /// Returns true if the result is consistent whenever the only stateful task has applied all rows.
     pub fn may_publish_between_cuts(&self) -> bool {
         matches!(self.phase, Phase::Reading | Phase::Settling)
             && self.main_count == 1
+            && !self.has_failed()
             && self.target.marks.is_empty()
             && self.inputs.iter().all(Input::is_past_compaction)
     }
@@ -366,15 +395,22 @@ impl Stepper {
                 Some(Phase::Reading)
             }
             Phase::Reading => self.phase_after_reading(is_stalled, now),
+            Phase::Settling if !are_mains_done || !self.is_shuffle_empty(now) => None,
             Phase::Settling => {
-                (are_mains_done && self.is_shuffle_empty(now)).then_some(Phase::Publishing)
+                self.is_withheld = self.has_failed();
+                Some(if self.is_withheld { Phase::Committing } else { Phase::Publishing })
             }
             Phase::Publishing => are_mains_done.then_some(Phase::Committing),
             Phase::Committing if self.has_uncommitted || self.marker.needs_listing() => None,
             Phase::Committing => {
                 let rows = self.mains.values().map(|main| main.rows.clone()).collect();
-                self.marker.write(&self.target, due_at, rows, now);
+                let id = |input: &Input| Some((Arc::clone(&input.topic), input.topic_id()?));
+                let ids = self.inputs.iter().filter_map(id).collect();
+                self.marker.write(&self.target, due_at, ids, self.is_withheld, rows, now);
                 self.chooser.on_reached(&self.target);
+                if self.is_withheld != self.has_failed() {
+                    self.chooser.repeat();
+                }
                 Some(Phase::Choosing)
             }
         }

@@ -25,7 +25,11 @@ fn member(id: &str, owned: &str, offset_sum: i64) -> Member {
 fn assigned(members: Vec<Member>) -> Vec<String> {
     let config =
         AssignmentConfig { is_single_thread: true, num_standby_replicas: 1, ..Default::default() };
-    let assignment = assign(&tasks(), &ClientState::of_members(members), &config);
+    assigned_with(members, &config)
+}
+
+fn assigned_with(members: Vec<Member>, config: &AssignmentConfig) -> Vec<String> {
+    let assignment = assign(&tasks(), &ClientState::of_members(members), config);
     let describe = |(id, member): (String, MemberAssignment)| {
         let active = member.partitions.len();
         let standby = member.info.standby_tasks.len();
@@ -45,4 +49,24 @@ fn process_with_the_least_to_restore_takes_over() {
     let members =
         vec![member("a1", "", UNKNOWN_OFFSET_SUM), member("b1", "", 10), member("c1", "", 90)];
     assert_eq!(assigned(members), ["b1: 0 active, 2 standby", "c1: 4 active, 0 standby"]);
+}
+
+#[test]
+fn applications_spread_over_the_processes_that_have_restored_their_state() {
+    let outcomes = |offset_sum| {
+        let assign = |number: i32| {
+            let config = AssignmentConfig {
+                is_single_thread: true,
+                spread_key: Some(format!("application-{number}")),
+                acceptable_recovery_lag: 10,
+                ..Default::default()
+            };
+            let members = vec![member("a1", INPUTS, RUNNING), member("b1", "", offset_sum)];
+            assigned_with(members, &config).join("; ")
+        };
+        Vec::from_iter((0..20).map(assign).collect::<std::collections::BTreeSet<_>>())
+    };
+    let stays = "a1: 4 active, 0 standby";
+    assert_eq!(outcomes(0), [stays, "a1: 4 active, 0 standby; b1: 0 active, 2 standby"]);
+    assert_eq!(outcomes(95), [stays, "b1: 4 active, 0 standby"]);
 }

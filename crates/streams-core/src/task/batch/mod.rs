@@ -106,6 +106,8 @@ pub struct ReadPosition {
     pub end: Option<i64>,
     /// Compaction may have removed a record that was passed, in favor of any before this offset.
     pub compaction_horizon: i64,
+    /// The ID of the topic that the offsets belong to, if the brokers have reported one.
+    pub topic_id: Option<u128>,
 }
 
 /// The result of checking an input partition with its leader. Times are wall-clock times.

@@ -1,13 +1,13 @@
 //! Follows the end offsets of a view's topic, and writes the view's marks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ottla_streams_core::store::StoreSnapshot;
 use ottla_streams_core::task::batch::OutputEnds;
 
 use super::SteppedView;
-use crate::cuts::{CutRecord, Cuts, Mark, Offsets, RETRY_MS, SourceState};
+use crate::cuts::{CutRecord, Cuts, Mark, MarkStatus, Offsets, RETRY_MS, SourceState};
 use crate::executor::ViewRows;
 use crate::types::Columns;
 
@@ -90,24 +90,34 @@ impl Marker {
         &mut self,
         state: &SourceState,
         due_at: Option<i64>,
+        topic_ids: BTreeMap<Arc<str>, u128>,
+        has_failed: bool,
         parts: Option<Vec<Arc<dyn StoreSnapshot>>>,
         now: i64,
     ) {
         let mut frontier = state.frontier.clone();
         frontier.insert(Arc::clone(&self.topic), self.ends.clone().expect("the ends are known"));
         let start = if self.uses_clock { state.time_ms } else { state.span.start };
+        let status = match (has_failed, self.is_replacing) {
+            (true, _) => MarkStatus::Failed,
+            (false, true) => MarkStatus::Replacing,
+            (false, false) => MarkStatus::Published,
+        };
         let mark = Arc::new(Mark {
             writer: Arc::clone(&self.writer),
             topic: Arc::clone(&self.topic),
             frontier,
             span: start..state.span.end.min(due_at.unwrap_or(i64::MAX)),
             cut: state.cut,
-            is_final: !self.is_replacing,
+            topic_ids,
+            status,
         });
         while self.rows.get(1).is_some_and(|(.., time)| *time < now - ROWS_RETENTION_MS) {
             self.rows.pop_front();
         }
-        if let Some(parts) = parts.filter(|parts| !parts.is_empty() && mark.is_final) {
+        if let Some(parts) =
+            parts.filter(|parts| !parts.is_empty() && status == MarkStatus::Published)
+        {
             let rows = ViewRows::new(parts, self.key_columns.clone());
             self.rows.push_back((Arc::clone(&mark), rows, now));
         }
