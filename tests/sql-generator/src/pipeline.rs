@@ -16,6 +16,8 @@ use crate::value::{Row, Value};
 /// The first day of the year 2100.
 const FUTURE_MS: i64 = 4_102_444_800_000;
 const VIEW_ROWS_MAX: usize = 600;
+/// Each use of a plain view repeats its steps, so a longer one could exceed a query's limit on them.
+const PLAIN_VIEW_BYTES_MAX: usize = 2000;
 
 #[derive(Clone)]
 pub struct Pipeline {
@@ -89,7 +91,9 @@ impl Pipeline {
                 name,
                 query: render(&template, Dialect::Ottla),
                 expected,
-                is_materialized: views.len() + 1 == count || !rng.one_in(6),
+                is_materialized: views.len() + 1 == count
+                    || !rng.one_in(6)
+                    || text.len() > PLAIN_VIEW_BYTES_MAX,
                 with_clause: view_properties(&rng, registry),
                 oracle: (text, width),
             });
