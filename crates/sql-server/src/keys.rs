@@ -373,7 +373,7 @@ pub static QUERY_KEYS: &[Key] = &[
         "Allow a stream's selected columns to be its key.",
     )
     .or("false"),
-    Key::new("ksql.max.push.queries", Int, "Maximum number of concurrent push queries.").or("100"),
+    Key::new("ksql.max.push.queries", Int, "Maximum number of concurrent push queries, and separately of one-time queries.").or("100"),
     Key::new(
         "ksql.query.push.v2.enabled",
         Boolean,

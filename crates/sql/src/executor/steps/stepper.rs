@@ -395,10 +395,10 @@ impl Stepper {
                 Some(Phase::Reading)
             }
             Phase::Reading => self.phase_after_reading(is_stalled, now),
-            Phase::Settling if !are_mains_done || !self.is_shuffle_empty(now) => None,
             Phase::Settling => {
                 self.is_withheld = self.has_failed();
-                Some(if self.is_withheld { Phase::Committing } else { Phase::Publishing })
+                let next = if self.is_withheld { Phase::Committing } else { Phase::Publishing };
+                (are_mains_done && self.is_shuffle_empty(now)).then_some(next)
             }
             Phase::Publishing => are_mains_done.then_some(Phase::Committing),
             Phase::Committing if self.has_uncommitted || self.marker.needs_listing() => None,
