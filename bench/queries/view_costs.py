@@ -26,8 +26,16 @@ IDLE_SECONDS = 30
 STORED_ORDERS = 1_000_000
 
 
+def create_chain(ottla: Ottla) -> None:
+    ottla.execute(
+        f"CREATE MATERIALIZED VIEW regions AS {QUERY};"
+        "CREATE MATERIALIZED VIEW counts AS SELECT SUM(n)::BIGINT AS n FROM regions;"
+        "SELECT * FROM counts"
+    )
+
+
 def latency(ottla: Ottla) -> str:
-    ottla.execute(f"CREATE MATERIALIZED VIEW counts AS {QUERY}; SELECT * FROM counts")
+    create_chain(ottla)
     producer = Producer({"bootstrap.servers": ottla.broker, "linger.ms": 0})
     consumer = Consumer({"bootstrap.servers": ottla.broker, "group.id": "latency", "isolation.level": "read_committed"})
     consumer.assign([TopicPartition("counts", partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
@@ -41,6 +49,18 @@ def latency(ottla: Ottla) -> str:
         times.append((time.monotonic() - start) * 1000)
     producer.flush()
     consumer.close()
+    return f"median {statistics.median(times):.0f} ms, maximum {max(times):.0f} ms"
+
+
+def own_write(ottla: Ottla) -> str:
+    create_chain(ottla)
+    times = []
+    for count in range(2, CHANGES + 2):
+        time.sleep(0.7)
+        start = time.monotonic()
+        rows = ottla.execute("INSERT INTO orders VALUES ('a', ''); SELECT n FROM counts")
+        times.append((time.monotonic() - start) * 1000)
+        assert rows[-1] == [str(count)], rows
     return f"median {statistics.median(times):.0f} ms, maximum {max(times):.0f} ms"
 
 
@@ -58,7 +78,9 @@ def idle(ottla: Ottla) -> str:
     cpu_seconds = ottla.cpu_seconds()
     time.sleep(IDLE_SECONDS)
     share = (ottla.cpu_seconds() - cpu_seconds) / IDLE_SECONDS
-    return f"{record_count(ottla) - records} records written, {share:.1%} of a core with the broker"
+    threads, descriptors = (len(os.listdir(f"/proc/{ottla.process.pid}/{name}")) for name in ("task", "fd"))
+    written = record_count(ottla) - records
+    return f"{written} records written, {share:.1%} of a core with the broker, {threads} threads, {descriptors} descriptors"
 
 
 def anonymous_megabytes(ottla: Ottla) -> float:
@@ -96,7 +118,7 @@ def matches(ottla: Ottla) -> str:
 
 
 def main() -> None:
-    cases = {"latency": latency, "idle": idle, "memory": memory, "matches": matches}
+    cases = {"latency": latency, "own-write": own_write, "idle": idle, "memory": memory, "matches": matches}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.abspath)
     parser.add_argument("--case", choices=cases)

@@ -30,8 +30,7 @@ pub fn compare_rows(actual: &[Row], expected: &[Row]) -> Result<(), String> {
 }
 
 /// Returns the first rows of the multiset difference.
-#[must_use]
-pub fn subtract<'r>(rows: &'r [Row], others: &'r [Row]) -> Vec<&'r Row> {
+fn subtract<'r>(rows: &'r [Row], others: &'r [Row]) -> Vec<&'r Row> {
     let mut counts = BTreeMap::<&Row, i64>::new();
     for row in others {
         *counts.entry(row).or_default() += 1;

@@ -24,7 +24,7 @@ mod timeline;
 mod value;
 
 pub use case::{Case, Registry};
-pub use compare::{Changes, compare_rows, subtract};
+pub use compare::{Changes, compare_rows};
 pub use oracle::Expected;
 pub use pipeline::{Pipeline, View};
 pub use query::Query;

@@ -243,9 +243,10 @@ fn lookup_on_either_server_reads_the_store_and_equals_the_scan() {
         let scan = format!("SELECT {items} FROM {table} ORDER BY k;");
         let expected: Vec<_> = (0..KEYS).map(|key| format!("{key},{POSTGRESQL},0\n")).collect();
         wait_for(&servers[0], &scan, &expected.concat());
-        until_true("the servers share the keys, so that lookups are forwarded", || {
+        until_true("a server lacks some keys, so that its lookups are forwarded", || {
             let counts = [0, 1].map(|index| hosted_keys(&servers[index], table, KEYS));
-            !counts.contains(&0) && counts.iter().sum::<usize>() == KEYS
+            // The servers share a table's keys, and one of them has all keys of a view.
+            counts.contains(&0) == (table == "viewed") && counts.iter().sum::<usize>() == KEYS
         });
         for server in servers {
             let lookup = |key| format!("SELECT {items} FROM {table} WHERE k = {key};");

@@ -24,6 +24,8 @@ mod scans;
 mod server;
 mod shared_topics;
 mod standard;
+#[path = "../../../crates/sql/tests/generated/states.rs"]
+mod states;
 mod undeclared;
 mod views;
 mod watermarks;

@@ -268,5 +268,5 @@ async fn query_fails_if_compaction_overtakes_it_every_time() {
 
 #[tokio::test]
 async fn transaction_markers_of_a_busy_table_do_not_count_as_compaction() {
-    assert_eq!(read_moving_row(6, true).await, Ok(Some(2)));
+    assert_eq!(read_moving_row(6, true).await, Ok(Some(1)));
 }

@@ -5,6 +5,7 @@ mod event_time;
 mod failed_rows;
 mod flush;
 mod generated;
+mod history;
 mod lifecycle;
 mod monitoring;
 mod platform;

@@ -96,11 +96,14 @@ fn expired_rows_leave_the_state_and_an_idle_view_writes_nothing() -> Outcome<()>
     for (now, rows, has_writes) in
         [(30 * MINUTE, 10_000, false), (HOUR, 0, true), (2 * HOUR, 0, false)]
     {
+        // A task that the last check has restarted sends a barrier.
+        comparison.simulation.run(&[])?;
         let before = comparison.simulation.cluster.topics.end_offsets();
         comparison.simulation.cluster.now = JANUARY_10 + now;
+        comparison.simulation.run(&[])?;
+        assert_eq!(comparison.simulation.cluster.topics.end_offsets() != before, has_writes);
         comparison.check(&[], text)?;
         assert_eq!(comparison.select("SELECT * FROM result", 0)?.len(), rows);
-        assert_eq!(comparison.simulation.cluster.topics.end_offsets() != before, has_writes);
     }
     for worker in comparison.simulation.workers.iter().flat_map(|worker| &worker.tasks) {
         let state = worker.state(&comparison.simulation.cluster.topics);

@@ -129,36 +129,48 @@ impl<'c> Deployment<'c> {
 
     /// Checks the records of the view's topic, and returns the rows that they amount to.
     pub fn read_result(&self, messages: impl IntoIterator<Item = Message>) -> Outcome<Vec<Row>> {
-        let view = self.view();
-        let key_part = Part::new(&self.engine, view, &ColumnRole::Key)?;
-        let value_part = Part::new(&self.engine, view, &ColumnRole::Value)?;
-        let mut stream = Vec::new();
-        let mut table = BTreeMap::new();
-        for Message { partition, key, value, .. } in messages {
-            if key.as_ref().is_some_and(|key| partition_for_key(key, view.partitions) != partition)
-            {
-                return Err(format!("key {key:?} is in partition {partition}").into());
+        let messages = Vec::from_iter(messages);
+        if self.case.query.is_final() && messages.iter().any(|message| message.value.is_none()) {
+            return Err("a final result has a tombstone".into());
+        }
+        read_view(&self.engine, self.view(), messages)
+    }
+}
+
+/// Checks the records of a view's topic, and returns the rows that they amount to.
+pub fn read_view(
+    engine: &Engine,
+    view: &Source,
+    messages: impl IntoIterator<Item = Message>,
+) -> Outcome<Vec<Row>> {
+    let key_part = Part::new(engine, view, &ColumnRole::Key)?;
+    let value_part = Part::new(engine, view, &ColumnRole::Value)?;
+    let mut stream = Vec::new();
+    let mut table = BTreeMap::new();
+    for Message { partition, key, value, .. } in messages {
+        if key.as_ref().is_some_and(|key| partition_for_key(key, view.partitions) != partition) {
+            return Err(format!("key {key:?} is in partition {partition}").into());
+        }
+        let Some(value) = value else {
+            if view.kind == SourceKind::Stream {
+                return Err("a result that only grows has a tombstone".into());
             }
-            let Some(value) = value else {
-                if view.kind == SourceKind::Stream || self.case.query.is_final() {
-                    return Err("a result that only grows has a tombstone".into());
-                }
-                table.remove(&key);
-                continue;
-            };
-            let row = value_part.read(Some(&value))?;
-            for (column, value) in view.key().zip(key_part.read(key.as_ref())?) {
-                if self.position(&column.name).is_some_and(|index| row[index] != value) {
-                    return Err(format!("the row {row:?} has the key {key:?}").into());
-                }
-            }
-            match view.kind {
-                SourceKind::Stream => stream.push(row),
-                SourceKind::Table => drop(table.insert(key, row)),
+            table.remove(&key);
+            continue;
+        };
+        let row = value_part.read(Some(&value))?;
+        for (column, value) in view.key().zip(key_part.read(key.as_ref())?) {
+            let position = view.value().position(|other| other.name == column.name);
+            if position.is_some_and(|index| row[index] != value) {
+                return Err(format!("the row {row:?} has the key {key:?}").into());
             }
         }
-        Ok(stream.into_iter().chain(table.into_values()).collect())
+        match view.kind {
+            SourceKind::Stream => stream.push(row),
+            SourceKind::Table => drop(table.insert(key, row)),
+        }
     }
+    Ok(stream.into_iter().chain(table.into_values()).collect())
 }
 
 /// Returns an engine that has the sources.

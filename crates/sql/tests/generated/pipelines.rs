@@ -1,14 +1,15 @@
 //! Runs a pipeline of views in simulated tasks, and compares each view with SQLite.
 
 use ottla_sim_support::SimRng;
-use ottla_sql::cuts::Cuts;
+use ottla_sql::Engine;
+use ottla_sql::cuts::{Cuts, Frontier};
 use ottla_sql_generator::{Pipeline, compare_rows};
 
 use crate::client::one_time_rows;
-use crate::deployment::{Outcome, create_view, new_engine, serialize_evolving};
+use crate::deployment::{Message, Outcome, create_view, new_engine, serialize_evolving};
 use crate::simulation::Simulation;
-use crate::states::check_states;
-use crate::worker::Crashes;
+use crate::states::StateChecker;
+use crate::worker::{Cluster, Crashes, Publication};
 
 /// Longer than any time after which a partition could be considered idle.
 const OUTAGE_MS: i64 = 600_000;
@@ -82,4 +83,34 @@ pub fn check_pipeline(pipeline: &Pipeline) -> Outcome<()> {
         Some((partition, _)) => Err(format!("a view wrote to {partition:?} without input").into()),
         None => Ok(()),
     }
+}
+
+/// Checks each mark, each read of a view, and each committed version of a row.
+fn check_states(
+    pipeline: &Pipeline,
+    engine: &Engine,
+    input: &[Message],
+    cluster: &Cluster,
+) -> Outcome<()> {
+    let mut checker =
+        StateChecker::new(pipeline, engine, input, cluster.topics.logs(), &cluster.cuts.marks);
+    checker.check_marks()?;
+    for Publication { topic, written, read } in &cluster.publications {
+        let mut frontier = Frontier::new();
+        for ((name, index), (offset, _)) in read {
+            let offsets = frontier.entry(name.clone()).or_default();
+            *offsets = offsets.iter().chain([(*index, *offset as i64)]).collect();
+        }
+        let is_written =
+            |index, offset| written.get(&index).is_some_and(|range| range.contains(&offset));
+        checker.check_records(topic, is_written, &[frontier])?;
+    }
+    let last = &engine.catalog.sources[&pipeline.views.last().expect("a view").name];
+    let rows = one_time_rows(
+        engine,
+        &format!("SELECT * FROM {};", last.name),
+        &cluster.topics,
+        &cluster.rng,
+    )?;
+    checker.check_read(&last.format.topic, &rows)
 }

@@ -7,6 +7,7 @@ use ottla_sim_support::SimRng;
 use ottla_streams_core::task::InputRecord;
 
 use crate::deployment::Message;
+use crate::states::Logs;
 
 pub type Partition = (Arc<str>, i32);
 
@@ -37,13 +38,13 @@ impl Topics {
         self.markers.contains(&((record.topic.clone(), record.partition), record.offset))
     }
 
-    /// Returns the records that match, as they were before compaction.
-    pub fn filter(&self, matches: impl Fn(&InputRecord) -> bool) -> Self {
-        let mut topics = Self::default();
-        let records = self.logs.values().flatten();
-        let kept = records.filter(|record| matches(record) && !self.is_marker(record));
-        kept.for_each(|record| topics.append(record.clone()));
-        topics
+    /// Returns all records, as they were before compaction.
+    pub fn logs(&self) -> Logs {
+        let records = |log: &Vec<InputRecord>| {
+            let records = log.iter().filter(|record| !self.is_marker(record));
+            records.map(|record| (record.offset, to_message(record))).collect()
+        };
+        self.logs.iter().map(|(partition, log)| (partition.clone(), records(log))).collect()
     }
 
     pub fn produce(&mut self, message: &Message) {
@@ -94,10 +95,7 @@ impl Topics {
     /// Returns a topic's records, partition by partition.
     pub fn records(&self, topic: &str) -> impl Iterator<Item = Message> {
         let logs = self.logs.iter().filter(move |((name, _), _)| **name == *topic);
-        logs.flat_map(|(_, log)| log).filter(|record| !self.is_marker(record)).map(|record| {
-            let InputRecord { topic, partition, timestamp, key, value, .. } = record.clone();
-            Message { topic, partition, timestamp, key, value }
-        })
+        logs.flat_map(|(_, log)| log).filter(|record| !self.is_marker(record)).map(to_message)
     }
 
     /// Returns a partition's records as if it were compacted up to a random offset.
@@ -112,4 +110,9 @@ impl Topics {
         kept.extend(&log[end..]);
         kept
     }
+}
+
+fn to_message(record: &InputRecord) -> Message {
+    let InputRecord { topic, partition, timestamp, key, value, .. } = record.clone();
+    Message { topic, partition, timestamp, key, value }
 }

@@ -1,18 +1,22 @@
 //! Generated pipelines on four brokers, three replicas and two SQL servers, compared with SQLite.
 //!
 //! The pipelines run in groups. While a group's input is produced, a transaction is aborted, a broker
-//! is frozen until it has lost its partitions, and a SQL server is killed. `OTTLA_TEST_ROUNDS=200`
-//! runs more pipelines, and `OTTLA_TEST_SEED` reruns a single one.
+//! is frozen until it has lost its partitions, a view is paused, and a SQL server is killed. Every read
+//! in between, and every committed record, must belong to a state of the sources.
+//!
+//! `OTTLA_TEST_ROUNDS=200` runs more pipelines, and `OTTLA_TEST_SEED` reruns a single one.
 
 use ottla_sim_support::{SimRng, seeds};
 use ottla_sql_generator::{Kind, Pipeline, Registry, Row, Source, Value, compare_rows};
 use rustix::process::Signal;
 
+use super::history;
 use super::platform::Platform;
 use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true, within};
 use crate::sql_queries::deployment::{Message, new_engine, serialize_evolving};
 use crate::sql_queries::standard::{record, results::to_row, servers::request};
+use crate::sql_queries::states::Logs;
 
 const DEFAULT_SEEDS: u64 = 4;
 const GROUP_PIPELINES: usize = 10;
@@ -48,18 +52,29 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
         let parts = group.iter().map(move |(_, input)| {
             &input[input.len() * step / STEPS..input.len() * (step + 1) / STEPS]
         });
-        parts.flatten().map(record)
+        parts.flatten()
+    };
+    // Compaction soon removes records of the tables.
+    let mut source_logs = Logs::new();
+    let mut produce = |platform: &Platform, step: usize| {
+        for (offset, message) in
+            platform.produce(part(step).map(record)).into_iter().zip(part(step))
+        {
+            let log = source_logs.entry((message.topic.clone(), message.partition)).or_default();
+            log.push((offset, message.clone()));
+        }
     };
     for (pipeline, _) in group {
         platform.run(&pipeline.sources.iter().map(Source::create_statement).collect::<String>());
     }
-    platform.produce(part(0));
-    platform.produce_aborted(part(STEPS - 1));
+    produce(&platform, 0);
+    platform.produce_aborted(part(STEPS - 1).map(record));
     for (pipeline, _) in group {
         platform
             .run(&pipeline.views.iter().map(|view| view.create_statement()).collect::<String>());
     }
-    platform.produce(part(1));
+    produce(&platform, 1);
+    let mut reads = read_views(&platform, group, &rng);
 
     // The other brokers must be able to report on the frozen one.
     let topic = &group[0].0.sources[0].name;
@@ -72,15 +87,22 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
         partition.is_some_and(|partition| !partition.isr_nodes.contains(&frozen))
     });
     platform.cluster.signal(frozen, Signal::CONT);
-    platform.produce(part(2));
-    platform.produce_aborted(part(0));
-    platform.produce(part(3));
+    produce(&platform, 2);
+    reads.extend(read_views(&platform, group, &rng));
+    let mut views = group[0].0.views.iter().filter(|view| view.is_materialized);
+    let paused = &views.next().expect("the last view is materialized").name;
+    platform.run(&format!("PAUSE {paused};"));
+    platform.produce_aborted(part(0).map(record));
+    produce(&platform, 3);
+    platform.run(&format!("RESUME {paused};"));
+    reads.extend(read_views(&platform, group, &rng));
 
     // The kill finds most views at work once the first one has caught up.
     platform.run(&format!("SELECT * FROM {} LIMIT 1;", group[0].0.views[0].name));
-    platform.produce(part(4));
+    produce(&platform, 4);
     platform.kill_and_restart(rng.below(2) as usize);
-    platform.produce(part(5));
+    produce(&platform, 5);
+    reads.extend(read_views(&platform, group, &rng));
 
     for (pipeline, _) in group {
         let server = &platform.servers[pipeline.seed as usize % 2];
@@ -105,6 +127,26 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
             outcome.unwrap_or_else(|error| panic!("{pipeline}{}: {error}", view.name));
         }
     }
+    platform.run("FLUSH;");
+    let marks = history::marks(&platform);
+    for (pipeline, input) in group {
+        let outcome = history::check(&platform, pipeline, input, &source_logs, &marks, &reads);
+        outcome.unwrap_or_else(|error| panic!("{pipeline}{error}"));
+    }
+}
+
+/// Reads each materialized view once, on any server.
+fn read_views(
+    platform: &Platform,
+    group: &[(Pipeline, Vec<Message>)],
+    rng: &SimRng,
+) -> Vec<(String, Vec<Row>)> {
+    let views = group.iter().flat_map(|(pipeline, _)| &pipeline.views);
+    let read = |name: &String| {
+        let server = &platform.servers[rng.below(2) as usize];
+        (name.clone(), retry(WAIT_TIMEOUT, || rows(server, &format!("SELECT * FROM {name};"))))
+    };
+    views.filter(|view| view.is_materialized).map(|view| read(&view.name)).collect()
 }
 
 fn rows(server: &Service, query: &str) -> Result<Vec<Row>, String> {

@@ -1,9 +1,13 @@
 //! A cluster with separate SQL servers, and a producer.
 
 use std::net::SocketAddrV4;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::admin::IsolationLevel;
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{
+    Consumer, ConsumerConfig, ConsumerRecord, Producer, ProducerConfig, ProducerRecord,
+};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -12,6 +16,8 @@ use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry};
 use crate::sql_queries::postgres::POSTGRES_PORT;
 use crate::sql_queries::server::SQL_PORT;
+
+const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 
 pub struct Platform {
     pub servers: Vec<Service>,
@@ -96,13 +102,39 @@ impl Platform {
         self.produce(lines.map(|line| ProducerRecord::new(topic, line).with_partition(partition)));
     }
 
-    pub fn produce(&self, records: impl Iterator<Item = ProducerRecord>) {
-        self.runtime.block_on(send(&self.producer, records));
+    /// Returns the offset of each record.
+    pub fn produce(&self, records: impl Iterator<Item = ProducerRecord>) -> Vec<i64> {
+        self.runtime.block_on(send(&self.producer, records))
     }
 
     /// Returns a function that produces a record from any thread.
     pub fn producer(&self) -> impl Fn(ProducerRecord) + Sync {
-        |record| self.runtime.block_on(send(&self.producer, std::iter::once(record)))
+        |record| drop(self.produce(std::iter::once(record)))
+    }
+
+    /// Returns the committed records that the topics have now.
+    pub fn consume(&self, topics: &[&str]) -> Vec<ConsumerRecord> {
+        let config = ConsumerConfig {
+            isolation: IsolationLevel::ReadCommitted,
+            offset_reset: OffsetReset::Earliest,
+            fetch_wait_max: POLL_TIMEOUT,
+            ..ConsumerConfig::new(&self.cluster.bootstrap(), None)
+        };
+        let read = async {
+            let mut consumer = Consumer::new(config)?;
+            let image = consumer.cluster().metadata_from_several(topics).await?;
+            let partitions =
+                Vec::from_iter(topics.iter().flat_map(|name| image.partitions_of(name)));
+            consumer.assign(&partitions).await?;
+            let mut records = Vec::new();
+            for (partition, end) in consumer.end_offsets(&partitions).await? {
+                while consumer.position(&partition).await? < end {
+                    records.extend(consumer.poll(POLL_TIMEOUT).await?);
+                }
+            }
+            Ok::<_, ottla_client::Error>(records)
+        };
+        self.runtime.block_on(read).expect("the topics are readable")
     }
 
     /// Writes records in a transaction that is aborted.
@@ -131,14 +163,16 @@ impl Platform {
     }
 }
 
-async fn send(producer: &Producer, records: impl Iterator<Item = ProducerRecord>) {
+async fn send(producer: &Producer, records: impl Iterator<Item = ProducerRecord>) -> Vec<i64> {
     let mut deliveries = Vec::new();
     for record in records {
         deliveries.push(producer.send(record).await.expect("the producer accepts the record"));
     }
+    let mut offsets = Vec::new();
     for delivery in deliveries {
-        delivery.await.expect("the broker accepts the record");
+        offsets.push(delivery.await.expect("the broker accepts the record").offset);
     }
+    offsets
 }
 
 fn sorted_rows(csv: &str) -> Vec<String> {

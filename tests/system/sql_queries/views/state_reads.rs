@@ -2,6 +2,7 @@
 
 use ottla_client::ProducerRecord;
 
+use super::history::CUTS_TOPIC;
 use super::platform::Platform;
 use crate::harness::wait::until_true;
 use crate::sql_queries::postgres::Session;
@@ -49,7 +50,7 @@ fn views_continue_after_the_topic_of_cuts_is_deleted() {
         session.rows("INSERT INTO events VALUES (1, 'a'); SELECT COUNT(*) FROM notes;"),
         ["1"]
     );
-    platform.cluster.tool("topics", &["--delete", "--topic", "_confluent-ksql-default__cuts"]);
+    platform.cluster.tool("topics", &["--delete", "--topic", CUTS_TOPIC]);
     assert_eq!(
         session.rows("INSERT INTO events VALUES (2, 'b'); SELECT COUNT(*) FROM notes;"),
         ["2"]
@@ -59,25 +60,28 @@ fn views_continue_after_the_topic_of_cuts_is_deleted() {
 #[test]
 fn a_subscription_marks_the_end_of_its_initial_rows_on_request() {
     let platform = Platform::start(1, 1);
-    platform.run(&format!("{DEFINITIONS} INSERT INTO events VALUES (1, 'a'); FLUSH;"));
+    platform.run(DEFINITIONS);
     let server = &platform.servers[0];
-    let request = r#"{"sql": "SUBSCRIBE (SELECT id FROM notes) LIMIT 2;"}"#;
-    std::thread::scope(|scope| {
-        let paths = ["/query-stream?snapshotEnd=true", "/query-stream"];
-        let [marked, plain] =
-            paths.map(|path| scope.spawn(|| server.request_ok("POST", path, request)));
-        until_true("both have started", || {
-            platform.run("SHOW QUERIES;").matches("PUSH").count() == 2
+    let request = r#"{"sql": "SUBSCRIBE (SELECT COUNT(*) FROM notes) LIMIT 2;"}"#;
+    let mut ids = 0..;
+    for (path, expected) in [("/query-stream?snapshotEnd=true", "[{["), ("/query-stream", "[[")] {
+        let response = std::thread::scope(|scope| {
+            let subscription = scope.spawn(|| server.request_ok("POST", path, request));
+            until_true("the count has changed", || {
+                platform.produce_lines(
+                    "events",
+                    0,
+                    ids.next().map(|id| format!("{id},a")).into_iter(),
+                );
+                subscription.is_finished()
+            });
+            subscription.join().expect("no panic")
         });
-        // A subscription has chosen its first state by the time that a read has completed.
-        platform.run("SELECT * FROM notes; INSERT INTO events VALUES (2, 'b');");
-        let items = |response: String| Vec::from_iter(response.lines().skip(1).map(str::to_owned));
-        assert_eq!(
-            items(marked.join().expect("no panic")),
-            ["[1]", r#"{"snapshotEnd":true}"#, "[2]"]
-        );
-        assert_eq!(items(plain.join().expect("no panic")), ["[1]", "[2]"]);
-    });
+        let kinds: String =
+            response.lines().skip(1).filter_map(|line| line.chars().next()).collect();
+        assert_eq!(kinds, expected, "{response}");
+        assert_eq!(response.contains(r#"{"snapshotEnd":true}"#), expected.contains('{'));
+    }
 }
 
 #[test]
