@@ -216,6 +216,13 @@ impl QueryHandle {
         self.set_desired_state(DesiredState::Pause);
     }
 
+    /// Returns the topic and the application ID of a view that writes marks.
+    pub fn mark_writer(&self) -> Option<(Arc<str>, Arc<str>)> {
+        let query = &self.query;
+        let writer = || (query.sink_topic[..].into(), query.config.application_id().into());
+        query.monitor.steps.is_some().then(writer)
+    }
+
     pub fn is_paused(&self) -> bool {
         *self.desired_state.borrow() == DesiredState::Pause
     }

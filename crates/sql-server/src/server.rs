@@ -68,6 +68,8 @@ impl CommandOutcome {
 /// Status of a command that was planned without seeing the preceding command. Its server must plan
 /// it again.
 pub(crate) const VOID: &str = "VOID";
+/// The property of a `TERMINATE` command that is the first half of a view's replacement.
+pub(crate) const PRECEDES_REPLACEMENT: &str = "ottla.sql.precedes.replacement";
 
 /// Streams, tables and the statements that created them.
 #[derive(Clone)]
@@ -79,6 +81,9 @@ pub(crate) struct Metastore {
     pub waiting: BTreeMap<String, WaitReason>,
     /// The principal that created each stream, table and view, if ACLs restricted it.
     pub creators: Arc<BTreeMap<String, Option<String>>>,
+    /// The application ID of each view's query that was terminated for a replacement which has not
+    /// followed yet, by the view's topic. Its marks still hold.
+    pub replaced_writers: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 impl Metastore {
@@ -88,6 +93,7 @@ impl Metastore {
             statements: BTreeMap::new(),
             waiting: BTreeMap::new(),
             creators: Arc::default(),
+            replaced_writers: BTreeMap::new(),
         }
     }
 
@@ -532,6 +538,12 @@ impl Server {
         let ExecutedPlan { outcome, error, .. } =
             metastore.engine.execute_plan(parsed, plan).map_err(|error| error.to_string())?;
         if let Some(name) = named {
+            let current = metastore.engine.catalog.sources.get(name);
+            if current.is_none_or(|source| source.query.is_some())
+                && let Some(source) = &existed
+            {
+                metastore.replaced_writers.remove(&source.format.topic[..]);
+            }
             metastore.waiting.remove(name);
             metastore.waiting.extend(wait.clone().map(|wait| (name.to_owned(), wait)));
             let text = format!("{};", parsed.text);
@@ -564,6 +576,11 @@ impl Server {
                 return Ok(CommandOutcome::new("SUCCESS", message, Some(id)));
             }
             StatementOutcome::Terminate(ids) => {
+                if command.properties.contains_key(PRECEDES_REPLACEMENT) {
+                    let queries = state.queries.lock();
+                    let writers = ids.iter().filter_map(|id| queries.get(id)?.mark_writer());
+                    metastore.replaced_writers.extend(writers);
+                }
                 ids.iter().for_each(|id| state.remove_query(id, starts_queries));
                 if let [id] = &ids[..]
                     && matches!(parsed.statement, Statement::Terminate(_))

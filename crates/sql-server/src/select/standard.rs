@@ -262,6 +262,7 @@ async fn push(
             records.retain(|record| inputs.contains(&record.topic_partition()));
         }
         let records: Vec<_> = gate.admit(records).into_iter().map(to_input_record).collect();
+        let now = gate.clock(now);
         for (key, confirmation) in completeness.confirm(|partition| inputs.position(partition)) {
             query.confirm(&key.topic, key.partition, confirmation);
         }

@@ -248,9 +248,13 @@ impl AwaitedViews {
         let mut warnings = Vec::new();
         for name in &self.names {
             let Some(view) = RunningView::find(server, name) else {
-                warnings.push(format!(
-                    "The query of the view {name} was terminated, so its rows are not up to date."
-                ));
+                warnings.push(if views::is_being_replaced(server, name) {
+                    format!("The rows may not be up to date. {}", views::replacement(name))
+                } else {
+                    format!(
+                        "The query of the view {name} was terminated, so its rows are not up to date."
+                    )
+                });
                 continue;
             };
             if let Some(reason) = view.omission(server).await {

@@ -28,7 +28,7 @@ use crate::keys;
 use crate::persistent::find_leftovers;
 use crate::rights::{self, Action, Rights};
 use crate::select::notices::{self, Notices};
-use crate::server::{Server, VOID};
+use crate::server::{PRECEDES_REPLACEMENT, Server, VOID};
 
 const QUEUED: &str = "QUEUED";
 
@@ -197,7 +197,9 @@ pub(super) async fn run(
     let dry_run_engine = dry_run_engine.clone();
     // Use a separate task so that the view does not stay terminated if the client disconnects.
     let replacing = tokio::spawn(async move {
-        write(&server, &terminate[0], &session, &dry_run_engine).await?;
+        let mut terminating = session.clone();
+        terminating.properties.insert(PRECEDES_REPLACEMENT.to_owned(), "true".to_owned());
+        write(&server, &terminate[0], &terminating, &dry_run_engine).await?;
         write(&server, &command, &session, &dry_run_engine).await
     });
     replacing.await.map_err(|error| planning_failed(&error))?

@@ -147,7 +147,6 @@ async fn wait_for_mark(
         if tokio::time::timeout_at(check_at, changes.changed()).await.is_err()
             || Instant::now() >= check_at
         {
-            server.admin.cluster().invalidate_metadata();
             // Only the commits show the progress of a long step.
             let positions = offsets::positions(&server.admin, query, &sources).await?;
             report(offsets::distance(&positions, &ends).max(1));

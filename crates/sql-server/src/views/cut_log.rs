@@ -75,14 +75,10 @@ pub(super) fn update_views(server: &Server) {
             view.query.streams().inspect(|streams| streams.wake());
         }
     }
-    let queries = server.queries();
-    let stepped =
-        queries.iter().map(|running| &running.query).filter(|query| query.monitor.steps.is_some());
-    let writers: Vec<_> = stepped
-        .map(|query| (query.sink_topic[..].into(), query.config.application_id().into()))
-        .collect();
+    let mut writers = server.metastore().replaced_writers.clone();
+    writers.extend(server.queries().iter().filter_map(|running| running.mark_writer()));
     let is_needed = !writers.is_empty();
-    server.cuts.history.set_writers(writers.into_iter().collect());
+    server.cuts.history.set_writers(writers);
     if is_needed {
         server.cuts.is_needed.notify_one();
     }

@@ -17,11 +17,13 @@ use super::catch_up::{
     POLL_INTERVAL_MAX, input_ends, wait_for_results, wait_for_sources, wait_until_stable,
 };
 use super::offsets::{self, Offsets};
-use super::{CatchUp, RunningView, obstacle};
+use super::{CatchUp, RunningView, is_being_replaced, obstacle, obstacle_among};
 use crate::server::Server;
 
 /// How long a wait lasts without progress.
 const STALL_TIMEOUT: Duration = Duration::from_mins(1);
+/// A view can advance although one of its inputs does not. This is how long it gets to show that.
+pub(super) const INPUT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of sessions whose later reads of a view need no request.
 const FINGERPRINTS_MAX: usize = 1024;
@@ -91,7 +93,7 @@ pub(crate) async fn wait_for_writes(
     let report = |remaining| progress.report(remaining);
     tokio::select! {
         outcome = wait_until_stable(server, &ends, &report) => outcome?,
-        reason = progress.wait_until_blocked("Reading the session's rows", || None) => {
+        reason = progress.wait_until_blocked("Reading the session's rows", |_| None) => {
             return Err(FlushError::Blocked(reason));
         }
     }
@@ -182,7 +184,7 @@ async fn wait_for_view(
 ) -> Result<bool, FlushError> {
     ends.extend(input_ends(server, &affected.inputs).await?);
     // The view can be replaced in the meantime.
-    while let Some(view) = RunningView::find(server, &affected.view.name) {
+    while let Some(view) = find_replaced(server, &affected.view.name).await {
         ends.retain(|partition, _| view.reads(&partition.topic));
         let progress = Progress::default();
         let report = |remaining| progress.report(remaining);
@@ -202,9 +204,13 @@ async fn wait_for_view(
             Ok(true)
         };
         let subject = format!("The view {}", view.name);
+        let cause = |stalled_for| {
+            let of_input = || obstacle_among(server, [&view.name[..]]);
+            obstacle(&view).or_else(|| (stalled_for >= INPUT_TIMEOUT).then(of_input)?)
+        };
         tokio::select! {
             outcome = processing => return outcome,
-            reason = progress.wait_until_blocked(&subject, || obstacle(&view)) => {
+            reason = progress.wait_until_blocked(&subject, cause) => {
                 return Err(FlushError::Blocked(reason));
             }
             () = wait_until_withheld(server, &view) => return Ok(false),
@@ -214,10 +220,19 @@ async fn wait_for_view(
     Ok(false)
 }
 
+/// Like [`RunningView::find`], but gives a replacement some time to appear.
+async fn find_replaced(server: &Server, name: &str) -> Option<RunningView> {
+    let deadline = Instant::now() + INPUT_TIMEOUT;
+    while is_being_replaced(server, name) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL_MAX).await;
+    }
+    RunningView::find(server, name)
+}
+
 /// Completes once a failed row keeps the view from getting its input, or from catching up.
 async fn wait_until_withheld(server: &Server, view: &RunningView) {
     loop {
-        let mut lineage = view.lineage(server);
+        let mut lineage = RunningView::lineage(server, &view.name);
         lineage.retain(|input| input.name != view.name || !view.has_caught_up());
         if lineage
             .iter()
@@ -241,16 +256,17 @@ impl Progress {
         }
     }
 
-    /// Returns the reason once the wait has an obstacle or has stalled.
+    /// Returns the reason once the wait has an obstacle or has stalled. `obstacle` gets the time since
+    /// the last progress.
     pub async fn wait_until_blocked(
         &self,
         subject: &str,
-        obstacle: impl Fn() -> Option<String>,
+        obstacle: impl Fn(Duration) -> Option<String>,
     ) -> String {
         loop {
             sleep(POLL_INTERVAL_MAX).await;
             let Some((remaining, changed_at)) = *self.0.lock() else { continue };
-            if let Some(reason) = obstacle().filter(|_| remaining > 0) {
+            if let Some(reason) = obstacle(changed_at.elapsed()).filter(|_| remaining > 0) {
                 return reason;
             }
             if changed_at.elapsed() >= STALL_TIMEOUT {

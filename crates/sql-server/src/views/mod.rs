@@ -103,10 +103,9 @@ impl RunningView {
         mark.is_some_and(|mark| mark.status == MarkStatus::Failed)
     }
 
-    /// Returns the views that this one reads, directly or not, and finally the view itself.
-    fn lineage(&self, server: &Server) -> Vec<Self> {
-        let names = with_inputs(server, [&self.name[..]]);
-        names.iter().filter_map(|name| Self::find(server, name)).collect()
+    /// Returns the views that a view reads, directly or not, and finally the view itself.
+    fn lineage(server: &Server, name: &str) -> Vec<Self> {
+        with_inputs(server, [name]).iter().filter_map(|name| Self::find(server, name)).collect()
     }
 
     fn reads(&self, topic: &str) -> bool {
@@ -190,6 +189,26 @@ pub(crate) fn obstacle(view: &RunningView) -> Option<String> {
         "ERROR" => Some(format!("The view {name} has failed: {cause}")),
         _ => None,
     }
+}
+
+/// Returns true if a view's query has stopped, and the query that replaces it has not been stored yet.
+pub(crate) fn is_being_replaced(server: &Server, name: &str) -> bool {
+    let metastore = server.metastore();
+    let source = metastore.engine.catalog.sources.get(name);
+    source.is_some_and(|view| metastore.replaced_writers.contains_key(&view.format.topic[..]))
+}
+
+/// Describes a view for which [`is_being_replaced`] is true.
+pub(crate) fn replacement(name: &str) -> String {
+    format!("The view {name} is being replaced. If that statement has failed, run it again.")
+}
+
+/// Returns why one of these views, or a view that they read, makes no progress.
+fn obstacle_among<'n>(server: &Server, names: impl IntoIterator<Item = &'n str>) -> Option<String> {
+    with_inputs(server, names).iter().find_map(|name| match RunningView::find(server, name) {
+        Some(view) => obstacle(&view),
+        None => is_being_replaced(server, name).then(|| replacement(name)),
+    })
 }
 
 /// Does the work that all views share.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_sql::cuts::Frontier;
 use ottla_sql::engine::PersistentQuery;
@@ -23,6 +24,8 @@ pub(crate) async fn partitions(
     if names.is_empty() {
         return Ok(Vec::new());
     }
+    // The cached metadata may lack a partition that has been added.
+    admin.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
     let image = admin.cluster().metadata_once_known(&names, CREATION_TIMEOUT).await?;
     Ok(names.iter().flat_map(|name| image.partitions_of(name)).collect())
 }

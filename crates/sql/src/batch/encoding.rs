@@ -39,7 +39,7 @@ pub(super) fn write_value(value: ValueRef<'_>, out: &mut Vec<u8>) {
 
 /// Appends the canonical form of a value of type `kind`.
 #[inline]
-pub(super) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec<u8>) {
+pub(crate) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec<u8>) {
     let is_canonical = match (value, kind) {
         (ValueRef::Decimal(number), SqlType::Numeric) => {
             return write_value(ValueRef::Decimal(number.trimmed()), out);

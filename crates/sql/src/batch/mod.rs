@@ -19,7 +19,7 @@ use crate::datum::Row;
 use crate::rules::{Collation, canonical_double};
 
 pub use builder::BatchBuilder;
-pub(crate) use encoding::canonical;
+pub(crate) use encoding::{canonical, write_key_value};
 pub use evaluate::evaluate;
 pub use sort_key::write_sort_value;
 pub use value::{IntegerKind, SmallDecimal, ValueRef};

@@ -13,7 +13,7 @@ pub struct SourceState {
     /// The mark of each view's topic that was asked for.
     pub marks: BTreeMap<Arc<str>, Arc<Mark>>,
     /// The values of `NOW()` for which all of the marks hold.
-    pub(crate) span: Range<i64>,
+    pub span: Range<i64>,
     /// The offset in the topic of cuts, and its time. They are set only for a view's step.
     pub(crate) cut: i64,
     pub(crate) time_ms: i64,

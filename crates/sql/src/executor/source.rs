@@ -10,7 +10,7 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::failure::{Failure, shortened};
-use crate::batch::{Batch, ValueRef, Vector};
+use crate::batch::{Batch, ValueRef, Vector, write_key_value};
 use crate::datum::Datum;
 use crate::dropped_rows::DropReason;
 use crate::environment::serdes::{CodecSerde, split_key, windowed};
@@ -45,6 +45,9 @@ pub(crate) struct SourceReader {
     renamed: Vec<(usize, SqlType)>,
     /// The needed columns that are not part of the value, with their indexes.
     extra_columns: Vec<(usize, ExtraColumn)>,
+    /// For a table whose value repeats its primary key, the indexes of the needed columns in the key
+    /// and in the value.
+    repeated_keys: Vec<(usize, usize)>,
     reads_null_values: bool,
     /// `None` if the source has no key column.
     keys: Option<SerdeRef>,
@@ -90,8 +93,14 @@ impl SourceReader {
             let kind = types.get(*index)?.as_ref().filter(|_| fails_rows)?;
             Some((position, source.shown_type(kind))).filter(|(_, shown)| shown != kind)
         });
+        let keys = source.key().enumerate().filter(|_| source.rules.is_some());
+        let repeated_keys = keys.filter_map(|(index, key)| {
+            let position = source.value().position(|column| column.name == key.name)?;
+            is_needed(position).then_some((index, position))
+        });
         Ok(Self {
             scan: scan.clone(),
+            repeated_keys: repeated_keys.collect(),
             renamed: renamed.collect(),
             reads_null_values: source.kind == SourceKind::Table || is_needed(types.len()),
             types,
@@ -234,6 +243,13 @@ impl SourceReader {
         {
             self.environment.report_null_table_key(Some(locate(record)));
             return Ok(Outcome::Skipped);
+        }
+        for (index, position) in self.repeated_keys.iter().filter(|_| record.value.is_some()) {
+            let vector = vectors[*position].as_mut().expect("the column is needed");
+            if let Err(error) = match_key(vector, row, key_column(*index).unwrap_or(ValueRef::Null))
+            {
+                return Ok(Outcome::Unreadable(error));
+            }
         }
         let InputRecord { partition, offset, ref headers, .. } = *record;
         let parts = RecordParts { key, window, timestamp, partition, offset, headers };
@@ -380,6 +396,24 @@ fn with_renamed_fields(values: &Vector, kind: &SqlType) -> Vector {
         renamed.push(value.expect("the types differ only in the case of their fields"));
     }
     renamed
+}
+
+/// Gives the last row of a primary key's column the value in the record's key, if it has none. Fails if
+/// it has another one, because two rows could then have the same primary key.
+fn match_key(column: &mut Vector, row: usize, key: ValueRef<'_>) -> Result<()> {
+    let bytes = |value| {
+        let mut bytes = Vec::new();
+        write_key_value(value, column.kind(), &mut bytes);
+        bytes
+    };
+    if column.is_null(row) {
+        column.resize(row);
+        column.push_value(key);
+    } else if bytes(column.value(row)) != bytes(key) {
+        let message = "The primary key in the record's value differs from the record's key";
+        return Err(Error::new(ErrorKind::Serialization, message));
+    }
+    Ok(())
 }
 
 fn resize(vectors: &mut [Option<Vector>], rows: usize) {

@@ -30,6 +30,8 @@ const TOTALS: [&str; 4] = [
     "SELECT moved - (SELECT SUM(amount) FROM debits), moved FROM total;",
     "SELECT (SELECT SUM(amount) FROM transfers) - moved, moved FROM total;",
 ];
+const SUBSCRIPTION: &str = "SUBSCRIBE (SELECT c - d AS total, c \
+    FROM (SELECT SUM(amount) c FROM credits) x, (SELECT SUM(amount) d FROM debits) y)";
 /// The account that only the test's session pays to.
 const OWN_ACCOUNT: u64 = 100;
 
@@ -73,6 +75,11 @@ fn check_totals(session: &mut Session, reads: usize, moved: &mut u64) {
     }
 }
 
+/// Checks the first column of a subscription's output.
+fn assert_zeros(changes: &str) {
+    assert!(changes.lines().skip(1).all(|line| line.starts_with("0,")), "{changes}");
+}
+
 fn check_committed_totals(platform: &Platform) {
     platform.run(
         "CREATE STREAM versions (total BIGINT) WITH (KAFKA_TOPIC='total', VALUE_FORMAT='JSON');",
@@ -98,10 +105,7 @@ fn every_total_is_zero_and_every_insert_is_seen() {
             assert_eq!(session.rows(&lookup), [round.to_string()]);
             check_totals(session, 10, &mut moved[round % 2]);
         }
-        let subscription = format!("SUBSCRIBE ({}) LIMIT 20;", TOTALS[1].trim_end_matches(';'));
-        let subscription = subscription.replace("c - d, c", "c - d AS total, c");
-        let changes = platform.run(&subscription);
-        assert!(changes.lines().skip(1).all(|line| line.starts_with("0,")), "{changes}");
+        assert_zeros(&platform.run(&format!("{SUBSCRIPTION} LIMIT 20;")));
     });
     check_committed_totals(&platform);
 }
@@ -148,5 +152,111 @@ fn rows_leave_a_view_and_its_reader_together_as_time_passes() {
         let rows = session.rows("SELECT n, (SELECT COUNT(*) FROM recent) FROM counted;");
         assert!(rows == ["2|2"] || rows == ["1|1"] && now_ms() >= due_ms - 20, "{rows:?}");
         rows == ["1|1"]
+    });
+}
+
+#[test]
+fn totals_stay_zero_while_an_input_is_replaced() {
+    let platform = Platform::start(1, 1);
+    platform.run(DEFINITIONS);
+    let replace = |factor: u32| {
+        platform.run(&format!(
+            "CREATE OR REPLACE MATERIALIZED VIEW credits AS SELECT payee AS account, \
+             SUM(amount) AS amount FROM transfers WHERE amount > -{factor} GROUP BY payee;"
+        ))
+    };
+    under_load(&platform, || {
+        let mut session = Session::connect(&platform.servers[0]);
+        session.rows("INSERT INTO transfers VALUES (0, 1, 1);");
+        let mut moved = 0;
+        check_totals(&mut session, 4, &mut moved);
+        thread::scope(|scope| {
+            let subscription = scope.spawn(|| platform.run(&format!("{SUBSCRIPTION} LIMIT 80;")));
+            let replacing = scope.spawn(|| (1..=2).for_each(|factor| drop(replace(factor))));
+            while !replacing.is_finished() {
+                check_totals(&mut session, 4, &mut moved);
+            }
+            assert_zeros(&subscription.join().expect("no panic"));
+        });
+    });
+    check_committed_totals(&platform);
+}
+
+#[test]
+fn a_reader_of_a_replaced_view_has_its_new_rows() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE TABLE t (id int PRIMARY KEY, v int);
+         INSERT INTO t VALUES (1, 1), (2, 1);
+         CREATE MATERIALIZED VIEW scaled AS SELECT id, v FROM t;
+         CREATE MATERIALIZED VIEW summed AS SELECT SUM(v) AS s FROM scaled; FLUSH;",
+    );
+    let mut session = Session::connect(&platform.servers[0]);
+    for factor in 2..5 {
+        let query = format!("SELECT id, v * {factor} AS v FROM t");
+        session.rows(&format!("CREATE OR REPLACE MATERIALIZED VIEW scaled AS {query};"));
+        assert_eq!(session.rows("SELECT * FROM summed;"), [(2 * factor).to_string()]);
+    }
+}
+
+#[test]
+fn no_read_precedes_an_earlier_lookup() {
+    let platform = Platform::start(1, 2);
+    platform.run(DEFINITIONS);
+    platform.run(
+        "CREATE MATERIALIZED VIEW copied AS SELECT account, amount FROM credits;
+         INSERT INTO transfers VALUES (0, 1, 1); FLUSH;",
+    );
+    under_load(&platform, || {
+        for server in &platform.servers {
+            let mut session = Session::connect(server);
+            let mut last = 0;
+            for view in ["credits", "copied"].iter().cycle().take(100) {
+                let rows = session.rows(&format!("SELECT amount FROM {view} WHERE account = 1;"));
+                let amount: u64 = rows[0].parse().expect("a number");
+                assert!(amount >= last, "{view} has {amount} after {last}");
+                last = amount;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_subscription_waits_for_a_paused_view() {
+    let platform = Platform::start(1, 1);
+    platform.run(&format!("{DEFINITIONS} INSERT INTO transfers VALUES (0, 1, 1); FLUSH;"));
+    platform.run("PAUSE debits;");
+    under_load(&platform, || {
+        thread::scope(|scope| {
+            let subscription = scope.spawn(|| platform.run(&format!("{SUBSCRIPTION} LIMIT 5;")));
+            until_true("the subscription runs", || {
+                platform.run("SHOW QUERIES;").contains("SUBSCRIBE")
+            });
+            let credited = "SELECT SUM(amount) FROM credits;";
+            let before = platform.rows(credited);
+            until_true("the other view advances", || platform.rows(credited) != before);
+            platform.run("RESUME debits;");
+            assert_zeros(&subscription.join().expect("no panic"));
+        });
+    });
+}
+
+#[test]
+fn a_subscription_and_its_view_agree_on_the_time() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE TABLE tasks (id int PRIMARY KEY, t timestamptz);
+         CREATE MATERIALIZED VIEW future AS SELECT id FROM tasks WHERE t > NOW(); FLUSH;",
+    );
+    let statement =
+        "SUBSCRIBE (SELECT a - b AS difference, a FROM (SELECT COUNT(*) b FROM future) x,
+        (SELECT COUNT(*) a FROM tasks WHERE t > NOW()) y) LIMIT 6;";
+    thread::scope(|scope| {
+        let subscription = scope.spawn(|| platform.run(statement));
+        while !subscription.is_finished() {
+            platform.run("INSERT INTO tasks VALUES (1, NOW() + INTERVAL '1 second'); FLUSH;");
+            platform.wait_for_rows("SELECT * FROM future;", &[]);
+        }
+        assert_zeros(&subscription.join().expect("no panic"));
     });
 }

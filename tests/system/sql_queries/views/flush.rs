@@ -72,3 +72,30 @@ fn a_session_reads_its_writes_to_a_table_that_was_created_again() {
     platform.cluster.retry_tool(1, "topics", &["--create", "--topic", "t", "--partitions", "1"]);
     assert_eq!(session.rows("INSERT INTO t VALUES (2); SELECT * FROM v;"), ["2"]);
 }
+
+#[test]
+fn flush_waits_for_the_records_of_an_added_partition() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE STREAM s (v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='DELIMITED', PARTITIONS=1);
+         CREATE MATERIALIZED VIEW counted AS SELECT COUNT(*) AS n FROM s; FLUSH;",
+    );
+    platform.cluster.tool("topics", &["--alter", "--topic", "s", "--partitions", "2"]);
+    platform.produce_lines("s", 1, ["1".to_owned()].into_iter());
+    assert_eq!(Session::connect(&platform.servers[0]).rows("FLUSH; SELECT n FROM counted;"), ["1"]);
+}
+
+#[test]
+fn a_wait_names_the_paused_view_that_holds_its_view_back() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE TABLE s (id int PRIMARY KEY); CREATE TABLE t (id int PRIMARY KEY);
+         CREATE MATERIALIZED VIEW a AS SELECT COUNT(*) AS a FROM s;
+         CREATE MATERIALIZED VIEW b AS SELECT COUNT(*) AS b FROM s JOIN t USING (id);
+         CREATE MATERIALIZED VIEW c AS SELECT a, b FROM a, b;
+         FLUSH; PAUSE a;",
+    );
+    platform.run("INSERT INTO s VALUES (1); SELECT * FROM b;");
+    let error = platform.refusal("INSERT INTO t VALUES (1); SELECT * FROM c;");
+    assert!(error.contains("The view A is paused"), "{error}");
+}

@@ -104,3 +104,31 @@ fn a_view_whose_source_is_gone_stays_failed() {
     );
     until_true("the view runs", || platform.view("NOTES")["status"] == "INCOMPLETE");
 }
+
+#[test]
+fn the_record_key_decides_the_primary_key() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE TABLE t (id numeric PRIMARY KEY, v int);
+         CREATE MATERIALIZED VIEW copied AS SELECT id, v FROM t;",
+    );
+    let produce = |id: u32, value: &'static str| {
+        let record = ProducerRecord::new("t", value).with_key(format!(r#"{{"id":{id}}}"#));
+        platform.produce([record].into_iter());
+        platform.run("FLUSH;");
+    };
+    produce(1, r#"{"v":10}"#);
+    produce(2, r#"{"v":20}"#);
+    produce(3, r#"{"id":3.0,"v":30}"#);
+    for name in ["t", "copied"] {
+        assert_eq!(
+            platform.rows(&format!("SELECT id::int, v FROM {name};")),
+            ["1,10", "2,20", "3,30"]
+        );
+    }
+    produce(4, r#"{"id":1,"v":40}"#);
+    for name in ["t", "copied"] {
+        let error = platform.refusal(&format!("SELECT * FROM {name};"));
+        assert!(error.contains("differs from the record's key"), "{error}");
+    }
+}

@@ -1,6 +1,7 @@
 //! Lets a subscription emit changes only at the states on which the views that it reads agree.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::{ConsumerRecord, TopicPartition};
@@ -23,6 +24,8 @@ pub(super) struct Gate {
     tables: BTreeSet<String>,
     /// The offsets up to which records pass. `None` lets no record pass.
     target: Option<Frontier>,
+    /// The values of `NOW()` for which the views have their rows at the target.
+    span: Range<i64>,
     /// Whether the next records may belong to a later state.
     needs_target: bool,
     progress_at: Instant,
@@ -42,12 +45,18 @@ impl Gate {
             points,
             changes: server.cuts.changes(),
             tables: tables.map(|topic| topic.name.clone()).collect(),
+            span: i64::MIN..i64::MAX,
             needs_target: true,
             progress_at: Instant::now(),
             passed: BTreeMap::new(),
             held: BTreeMap::new(),
             has_started: false,
         }
+    }
+
+    /// Returns the time nearest to `now` at which the query's conditions agree with those of its views.
+    pub fn clock(&self, now: i64) -> i64 {
+        now.clamp(self.span.start, self.span.end - 1)
     }
 
     /// Returns true if a partition has records that wait for a later state.
@@ -75,10 +84,13 @@ impl Gate {
         }
         let is_stalled = self.progress_at.elapsed() >= STALL_TIMEOUT;
         if (self.needs_target || is_stalled)
-            && let Some(point) = points.latest()
-            && self.passed.iter().all(|(key, end)| limit(point.frontier(), key) >= *end)
+            // The first rows do not wait for a paused view, but their changes do.
+            && let Some(point) = points.common().or_else(|| self.target.is_none().then(|| points.latest())?)
+            && let ends = point.all_ends()
+            && self.passed.iter().all(|(key, end)| limit(&ends, key) >= *end)
         {
-            self.target = Some(point.frontier().clone());
+            self.target = Some(ends);
+            self.span = point.span();
             self.needs_target = false;
             self.progress_at = Instant::now();
         }

@@ -11,7 +11,7 @@ mod stepper;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ViewRows;
-use crate::cuts::Mark;
+use crate::cuts::Offsets;
 use crate::row_error::OnError;
 pub(super) use held::HeldChanges;
 pub(super) use stage::SteppedStage;
@@ -37,9 +37,9 @@ impl Steps {
         self.lock().set_on_error(on_error);
     }
 
-    /// Returns the view's rows as of a recent mark, if this server runs the view.
-    pub fn rows_at(&self, mark: &Mark) -> Option<ViewRows> {
-        self.lock().rows_where(|own| own.ends() == mark.ends())
+    /// Returns the view's rows as of a recent mark with these ends, if this server runs the view.
+    pub fn rows_at(&self, ends: &Offsets) -> Option<ViewRows> {
+        self.lock().rows_where(|mark| mark.ends() == ends)
     }
 
     /// Returns the view's rows as of its last mark, if this server runs the view.
