@@ -255,6 +255,11 @@ pub fn source_details(source: &Json, line_width: Option<usize>) -> String {
         member(source, "keyFormat"),
         member(source, "valueFormat")
     );
+    for index in source.get("indexes").map_or(&[][..], Json::elements) {
+        let columns = index.get("columns").map_or(&[][..], Json::elements);
+        let columns: Vec<_> = columns.iter().filter_map(Json::as_str).collect();
+        text += &format!("index {} ({})\n", member(index, "name"), columns.join(", "));
+    }
     for (title, name) in [("read by", "readQueries"), ("written by", "writeQueries")] {
         for query in source.get(name).map_or(&[][..], Json::elements) {
             text += &format!("{title} {} ({})\n", member(query, "id"), member(query, "state"));

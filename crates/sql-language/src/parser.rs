@@ -13,6 +13,7 @@ mod cursor;
 mod expression;
 mod from;
 mod grouping;
+mod index;
 mod inspect;
 mod label;
 mod language;

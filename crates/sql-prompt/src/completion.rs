@@ -6,7 +6,7 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper, Result};
 
-const KEYWORDS: [&str; 110] = [
+const KEYWORDS: [&str; 111] = [
     "ALL",
     "AND",
     "ARRAY",
@@ -55,6 +55,7 @@ const KEYWORDS: [&str; 110] = [
     "HOUR",
     "IF NOT EXISTS",
     "IN",
+    "INDEX",
     "INNER",
     "INSERT INTO",
     "INTEGER",

@@ -535,6 +535,9 @@ impl Server {
         let named = parsed.statement.source();
         let existed = named.and_then(|name| metastore.engine.catalog.sources.get(name).cloned());
         let has_name = named.is_some_and(|name| metastore.engine.catalog.type_name(name).is_some());
+        let index = parsed.statement.index();
+        let has_index =
+            index.is_some_and(|name| metastore.engine.catalog.indexes.contains_key(name));
         let ExecutedPlan { outcome, error, .. } =
             metastore.engine.execute_plan(parsed, plan).map_err(|error| error.to_string())?;
         if let Some(name) = named {
@@ -555,7 +558,7 @@ impl Server {
                 _ => drop(metastore.statements.insert(name.to_owned(), text)),
             }
         }
-        let message = success_message(&parsed.statement, has_name);
+        let message = success_message(&parsed.statement, has_name || has_index);
         match outcome {
             StatementOutcome::Query(query) => {
                 let id = query.id.clone();
@@ -709,6 +712,10 @@ fn success_message(statement: &Statement, existed: bool) -> String {
         Statement::AlterView { .. } => "View altered".to_owned(),
         Statement::DropView { name, .. } if existed => format!("View `{name}` was dropped."),
         Statement::DropView { name, .. } => format!("View `{name}` does not exist."),
+        Statement::CreateIndex(_) if existed => "The index already exists.".to_owned(),
+        Statement::CreateIndex(_) => "Index created".to_owned(),
+        Statement::DropIndex { name, .. } if existed => format!("Index `{name}` was dropped."),
+        Statement::DropIndex { name, .. } => format!("Index `{name}` does not exist."),
         Statement::Drop { name, .. } => format!("Source `{name}` does not exist."),
         Statement::Alter { kind, .. } => {
             let kind = kind.name();

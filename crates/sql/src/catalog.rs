@@ -1,5 +1,6 @@
 //! The catalog of streams, tables, views and custom types.
 
+mod indexes;
 mod views;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use crate::names::{are_similar, shown};
 use crate::parser::syntax::{ColumnRule, SourceKind};
 use crate::parser::{CustomTypes, Relations};
 use crate::types::{Column, ColumnRole, SqlType};
+pub use indexes::Index;
 pub use views::{MaterializedView, PlainView, ViewKey};
 
 /// Window type of a source with windowed keys.
@@ -198,6 +200,8 @@ pub struct Catalog {
     pub sources: BTreeMap<String, Arc<Source>>,
     /// The views that are not materialized. No source has the same name as one of them.
     pub plain_views: BTreeMap<String, Arc<PlainView>>,
+    /// The indexes of materialized views.
+    pub indexes: BTreeMap<String, Index>,
     /// Custom types.
     pub types: CustomTypes,
 }

@@ -8,6 +8,7 @@ mod context;
 mod create;
 mod environment;
 mod explain;
+mod indexes;
 mod language;
 mod lifetimes;
 mod local;
@@ -20,6 +21,7 @@ mod queries;
 mod running;
 mod select;
 mod sink;
+mod sorted_pull;
 mod standard;
 mod statement_plan;
 mod store_query;
@@ -167,6 +169,8 @@ pub struct RunningQuery {
     used_columns: BTreeMap<String, BTreeSet<String>>,
     /// Whether the query drops rows that are too far behind its watermark.
     uses_watermark: bool,
+    /// Whether the query can stop at any offsets, as a view that has marks does.
+    can_step: bool,
 }
 
 /// A session's streams, tables and queries.
@@ -317,6 +321,8 @@ impl Engine {
             Statement::CreateView(create) => self.create_view(create, &parsed.text),
             Statement::DropView { name, if_exists } => self.drop_view(name, *if_exists),
             Statement::AlterView { name, properties } => self.alter_view(name, properties),
+            Statement::CreateIndex(create) => self.create_index(create),
+            Statement::DropIndex { name, if_exists } => self.drop_index(name, *if_exists),
             Statement::InsertSelect { target, location, properties, query } => {
                 self.insert_select(target, *location, properties, query)
             }

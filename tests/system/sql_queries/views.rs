@@ -6,6 +6,7 @@ mod failed_rows;
 mod flush;
 mod generated;
 mod history;
+mod indexes;
 mod lifecycle;
 mod monitoring;
 mod platform;

@@ -187,6 +187,32 @@ fn lookup_in_a_failed_table_quotes_no_record_of_a_hidden_source() {
 }
 
 #[test]
+fn only_a_writer_of_a_view_changes_its_indexes() {
+    let sql = Deployment::start(Kind::Embedded);
+    sql.create_topic("prices", r#"{"amount":1}"#);
+    let on_topic = |user, operation, topic| allow(user, operation, ResourceType::Topic, topic);
+    sql.set_acls(vec![
+        on_topic("bob", AclOperation::Read, "prices"),
+        on_topic("bob", AclOperation::All, "totals"),
+        on_topic("alice", AclOperation::Read, "totals"),
+    ]);
+    let run = |user, statement| sql.run(Interface::Http, user, statement);
+    for statement in [
+        "CREATE MATERIALIZED VIEW totals AS SELECT amount, COUNT(*) AS n FROM prices GROUP BY amount;",
+        "CREATE INDEX by_n ON totals (n);",
+    ] {
+        let response = run("bob", statement);
+        assert!(response.is_ok, "{statement}: {}", response.text);
+    }
+    assert!(run("alice", "CREATE INDEX ON totals (amount);").is_denied());
+    assert!(run("alice", "DROP INDEX IF EXISTS by_n;").is_denied());
+    sql.set_acls(vec![on_topic("bob", AclOperation::Write, "totals")]);
+    let hidden = run("alice", "DROP INDEX IF EXISTS by_n;");
+    assert!(!hidden.is_ok && !hidden.text.to_lowercase().contains("totals"), "{}", hidden.text);
+    assert!(run("bob", "DROP INDEX by_n;").text.contains("was dropped"));
+}
+
+#[test]
 fn reader_changes_only_its_own_definitions_and_hides_no_topic() {
     let sql = Deployment::start(Kind::Embedded);
     sql.create_topic("salaries", r#"{"amount":4711}"#);

@@ -139,6 +139,7 @@ impl Compiler<'_> {
             function.body = concatenation(&kinds);
         }
         let mut call = Call {
+            members: None,
             arguments: typed
                 .into_iter()
                 .zip(function.arguments)
@@ -275,6 +276,7 @@ impl Compiler<'_> {
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) -> TypedExpr {
         let call = Call {
+            members: None,
             arguments,
             is_strict: true,
             can_fail: self.rules.fails_rows(),

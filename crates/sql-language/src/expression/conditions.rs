@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::form::Call;
 use super::like::{Pattern, before_final_escape};
 use super::operators::{evaluate_comparison, is_comparable, type_name};
 use super::temporal::epoch_ms;
@@ -247,15 +248,18 @@ impl Compiler<'_> {
         {
             sorted.sort();
             let missing = if sorted[0].is_null() { Datum::Null } else { Datum::Boolean(false) };
-            return self.predicate(self.strict_call(
-                SqlType::Boolean,
-                vec![value],
-                move |values| {
-                    Ok(sorted
-                        .binary_search(&values[0])
-                        .map_or(missing.clone(), |_| Datum::Boolean(true)))
-                },
-            ));
+            let members: Arc<[Datum]> = sorted.into();
+            let sorted = Arc::clone(&members);
+            let mut search = self.strict_call(SqlType::Boolean, vec![value], move |values| {
+                Ok(sorted
+                    .binary_search(&values[0])
+                    .map_or(missing.clone(), |_| Datum::Boolean(true)))
+            });
+            if let Form::Call(call) = &*search.form {
+                let call = Call { members: Some(members), ..call.clone() };
+                search.form = Arc::new(Form::Call(call));
+            }
+            return self.predicate(search);
         }
         let rules = self.rules;
         let form = Form::In(value.clone(), items.clone(), rules);

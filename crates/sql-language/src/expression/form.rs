@@ -56,6 +56,8 @@ pub struct Call {
     pub body: FunctionBody,
     pub growth: Option<Growth>,
     pub memory_limit: MemoryLimit,
+    /// The constants of a long `IN` list, if the call searches them for its argument.
+    pub members: Option<Arc<[Datum]>>,
 }
 
 impl Call {

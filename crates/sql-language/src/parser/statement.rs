@@ -135,6 +135,9 @@ impl Parser<'_> {
 
     fn create(&mut self) -> Result<Statement> {
         self.next();
+        if self.is_keyword(0, "INDEX") || self.is_next(&["UNIQUE", "INDEX"]) {
+            return self.create_index();
+        }
         let or_replace = self.eat_keywords(&["OR", "REPLACE"]);
         if self.eat_keyword("TYPE") {
             let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
@@ -303,6 +306,9 @@ impl Parser<'_> {
         if self.eat_keyword("TYPE") {
             let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
             return Ok(Statement::DropType { if_exists, name: self.identifier()? });
+        }
+        if self.eat_keyword("INDEX") {
+            return self.drop_index();
         }
         if self.view_keywords().is_some() {
             let if_exists = self.eat_keywords(&["IF", "EXISTS"]);

@@ -426,6 +426,17 @@ pub struct CreateView {
     pub query: Query,
 }
 
+/// `CREATE INDEX`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CreateIndex {
+    /// `None` if the name is to be generated.
+    pub name: Option<String>,
+    /// `IF NOT EXISTS`
+    pub if_not_exists: bool,
+    pub view: String,
+    pub columns: Vec<String>,
+}
+
 /// `CREATE … AS SELECT`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateAs {
@@ -453,6 +464,14 @@ pub enum Statement {
     AlterView { name: String, properties: Properties },
     /// `DROP [MATERIALIZED] VIEW name`
     DropView {
+        name: String,
+        /// `IF EXISTS`
+        if_exists: bool,
+    },
+    /// `CREATE INDEX name ON view (…)`
+    CreateIndex(CreateIndex),
+    /// `DROP INDEX name`
+    DropIndex {
         name: String,
         /// `IF EXISTS`
         if_exists: bool,
@@ -534,6 +553,15 @@ impl Statement {
             Self::CreateAs(create) => Some(&create.query),
             Self::CreateView(create) if create.is_materialized => Some(&create.query),
             Self::InsertSelect { query, .. } => Some(query),
+            _ => None,
+        }
+    }
+
+    /// Returns the name that the statement gives to an index, or of the index that it drops.
+    pub fn index(&self) -> Option<&str> {
+        match self {
+            Self::CreateIndex(create) => create.name.as_deref(),
+            Self::DropIndex { name, .. } => Some(name),
             _ => None,
         }
     }

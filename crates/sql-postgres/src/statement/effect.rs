@@ -36,8 +36,8 @@ impl Effect {
 
 /// Returns the tag that reports a statement's completion, such as `CREATE STREAM`.
 pub(crate) fn command_tag(command: &Command) -> String {
-    const OBJECTS: [&str; 7] =
-        ["CONNECTOR", "MATERIALIZED", "STREAM", "SYSTEM", "TABLE", "TYPE", "VIEW"];
+    const OBJECTS: [&str; 8] =
+        ["CONNECTOR", "INDEX", "MATERIALIZED", "STREAM", "SYSTEM", "TABLE", "TYPE", "VIEW"];
     if let Command::Statement(parsed) = command {
         match &parsed.statement {
             Statement::InsertValues { rows, .. } => return format!("INSERT 0 {}", rows.len()),

@@ -34,8 +34,9 @@ const QUERY_FIELDS: [&str; 15] = [
 
 /// The fields of a stream or table that show nothing about the queries that use it. The lists of
 /// those queries and the statement are filtered separately.
-const SOURCE_FIELDS: [&str; 12] = [
+const SOURCE_FIELDS: [&str; 13] = [
     "fields",
+    "indexes",
     "keyFormat",
     "name",
     "readQueries",

@@ -9,7 +9,7 @@
 use ottla_java::similar::nearest;
 use ottla_security::acl::Operation;
 use ottla_sql::SqlState;
-use ottla_sql::catalog::Source;
+use ottla_sql::catalog::{Index, Source};
 use ottla_sql::parser::request::{Command, Request};
 use ottla_sql::parser::syntax::{AssertionTarget, Query, Statement};
 use ottla_sql::parser::{Relations as _, property};
@@ -98,6 +98,8 @@ impl Scope<'_> {
                 self.create(statement, Operation::Write)
             }
             Statement::Alter { name, .. } | Statement::AlterView { name, .. } => self.change(name),
+            Statement::CreateIndex(create) => self.change(&create.view),
+            Statement::DropIndex { name, if_exists } => self.drop_index(name, *if_exists),
             Statement::Drop { name, if_exists, .. } | Statement::DropView { name, if_exists } => {
                 self.drop_name(statement, name, *if_exists)
             }
@@ -267,6 +269,15 @@ impl Scope<'_> {
             error.message += &format!(" Without that right, only its creator may change {name}.");
             error
         })
+    }
+
+    /// An index of a view that the caller may not see must not reveal the view's name.
+    fn drop_index(&self, name: &str, if_exists: bool) -> Checked {
+        match self.engine.catalog.indexes.get(name) {
+            Some(index) if self.may_see(&index.view) => self.change(&index.view),
+            None if if_exists => Ok(()),
+            _ => Err(Index::unknown(name).into()),
+        }
     }
 
     fn drop_name(&self, statement: &Statement, name: &str, if_exists: bool) -> Checked {

@@ -15,7 +15,7 @@ use ottla_client::TopicPartition;
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
-use ottla_sql::executor::{ViewRows, statement_error};
+use ottla_sql::executor::{RowCursor, ViewRows, statement_error};
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
@@ -353,16 +353,21 @@ async fn load(
     rows: &ViewRows,
     client: &Client,
 ) -> Result<(), Stop> {
-    let mut chunks = rows.scan();
+    let mut cursor: Option<RowCursor> = None;
     let mut has_more = true;
     while has_more && !query.has_reached_limit() {
         let step = |output: &mut RowOutput<'_>| {
-            let Some(chunk) = chunks.next() else { return Ok(false) };
-            let chunk = chunk.map_err(|cause| {
+            let unreadable = |cause: Error| {
                 let message =
                     format!("Cannot read the rows of topic '{topic}'. Run the query again");
                 Error::new(ErrorKind::Streams, message).caused_by(cause)
-            })?;
+            };
+            let cursor = match &mut cursor {
+                Some(cursor) => cursor,
+                unopened => unopened.insert(query.open(topic, rows).map_err(unreadable)?),
+            };
+            let chunk = cursor.next_chunk(query.matches()).map_err(unreadable)?;
+            let Some(chunk) = chunk else { return Ok(false) };
             query.load(topic, &chunk, output).map(|()| true)
         };
         has_more = client.compute(step).await?;

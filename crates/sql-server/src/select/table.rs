@@ -29,6 +29,8 @@ enum CursorRows {
         partitions: Option<BTreeSet<i32>>,
         allows_standbys: bool,
     },
+    /// A view whose selected rows are scanned.
+    UnopenedView(ViewRows),
     Open(Batches),
 }
 
@@ -65,11 +67,11 @@ impl StoreCursor {
         query: &Arc<PullQuery>,
         partitions: Option<&BTreeSet<i32>>,
     ) -> Self {
-        let entry = |row: ViewRow| (row.key, None, row.values, row.time_ms);
         let batches: Batches = match &query.keys {
-            None => Box::new(
-                rows.scan().map(move |chunk| Ok((None, chunk?.into_iter().map(entry).collect()))),
-            ),
+            None => {
+                let rows = CursorRows::UnopenedView(rows.clone());
+                return Self { query: Arc::clone(query), rows };
+            }
             Some(keys) => {
                 let located = keys.iter().enumerate().filter_map(|(index, key)| {
                     let partition = query.materialization.partition(key)?;
@@ -78,7 +80,10 @@ impl StoreCursor {
                 });
                 let rows = rows.clone();
                 Box::new(Vec::from_iter(located).into_iter().map(move |(index, partition, key)| {
-                    Ok((Some(index), rows.get(partition, &key)?.into_iter().map(entry).collect()))
+                    Ok((
+                        Some(index),
+                        rows.get(partition, &key)?.into_iter().map(view_row).collect(),
+                    ))
                 }))
             }
         };
@@ -108,6 +113,20 @@ impl StoreCursor {
     fn read(mut self) -> ottla_streams::Result<Option<(Self, RowBatch)>> {
         let batches = match &mut self.rows {
             CursorRows::Open(batches) => batches,
+            CursorRows::UnopenedView(view) if self.query.is_sorted() => {
+                let rows = self.query.sorted_rows(view)?;
+                self.rows = CursorRows::Open(Box::new(std::iter::empty()));
+                return Ok(Some((self, RowBatch { rows, keys: Vec::new() })));
+            }
+            CursorRows::UnopenedView(view) => {
+                let mut cursor = view.read(&self.query.selection)?;
+                // The number of matches matters only to a sorted query.
+                let chunks = std::iter::from_fn(move || cursor.next_chunk(0).transpose());
+                let batches =
+                    chunks.map(|chunk| Ok((None, chunk?.into_iter().map(view_row).collect())));
+                self.rows = CursorRows::Open(Box::new(batches));
+                return Ok(Some((self, RowBatch::default())));
+            }
             CursorRows::Unopened { streams, partitions, allows_standbys } => {
                 let name = &self.query.materialization.store;
                 let stores: Vec<_> = stores(streams, name, partitions.as_ref(), *allows_standbys)?
@@ -220,6 +239,10 @@ fn look_up(
 
 fn row(value: &Value) -> Row {
     RowValue::columns(Some(value)).unwrap_or_default().to_vec()
+}
+
+fn view_row(row: ViewRow) -> StoreEntry {
+    (row.key, None, row.values, row.time_ms)
 }
 
 fn plain_row((key, stored): (Value, StoredRow)) -> StoreEntry {

@@ -26,7 +26,7 @@ impl Snapshot {
         Self { metastore, queries: queries.iter().map(entry).collect() }
     }
 
-    /// Returns the streams, tables, views, types, settings and queries that differ in `after`.
+    /// Returns the streams, tables, views, indexes, types, settings and queries that differ in `after`.
     pub(super) fn changes_until(&self, after: &Self) -> Vec<Resource> {
         let old = &self.metastore.engine;
         let new = &after.metastore.engine;
@@ -61,6 +61,10 @@ impl Snapshot {
             let names = from.catalog.types.keys();
             for name in names.filter(|name| !to.catalog.types.contains_key(*name)) {
                 add("type", name, change);
+            }
+            let names = from.catalog.indexes.keys();
+            for name in names.filter(|name| !to.catalog.indexes.contains_key(*name)) {
+                add("index", name, change);
             }
         }
         for (name, value) in &new.settings {

@@ -51,6 +51,11 @@ impl Change {
             Statement::CreateView(create) => ("create", "view", create.name.as_str()),
             Statement::AlterView { name, .. } => ("alter", "view", name.as_str()),
             Statement::DropView { name, .. } => ("drop", "view", name.as_str()),
+            // The index may not have a name yet. The statement's effects have its name.
+            Statement::CreateIndex(create) => {
+                return Some(Self::new("create_index", "view", &create.view));
+            }
+            Statement::DropIndex { name, .. } => ("drop", "index", name.as_str()),
             Statement::InsertSelect { target, .. } => ("insert", "stream", target.as_str()),
             Statement::Drop { kind, name, .. } => ("drop", kind.name(), name.as_str()),
             Statement::Alter { kind, name, .. } => ("alter", kind.name(), name.as_str()),
@@ -118,6 +123,8 @@ mod tests {
     fn statement_gives_the_operation_and_the_name() {
         for (text, expected) in [
             ("create or replace table t as select a from s;", Some("create_table T")),
+            ("CREATE INDEX ON v (a);", Some("create_index V")),
+            ("DROP INDEX v_a_idx;", Some("drop_index v_a_idx")),
             ("DROP STREAM source DELETE TOPIC;", Some("drop_stream SOURCE")),
             ("DROP STREAM IF EXISTS `a b`;", Some("drop_stream a b")),
             ("INSERT INTO s SELECT secret FROM t;", Some("insert_stream S")),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_sql::SqlState;
-use ottla_sql::catalog::Source;
+use ottla_sql::catalog::{Index, Source};
 use ottla_sql::engine::Explanation;
 use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
@@ -90,7 +90,11 @@ pub(super) async fn description(
     if is_extended {
         problems.extend(gaps(server, source).await);
     }
-    Ok(object([
+    let index = |(name, index): (&str, &Index)| {
+        object([("name", text(name)), ("columns", strings(index.columns.clone()))])
+    };
+    let indexes = Json::Array(engine.catalog.indexes_of(&source.name).map(index).collect());
+    let members = [
         ("name", text(&source.name)),
         ("windowType", Json::text_or_null(source.format.window.map(|window| window.name()))),
         ("readQueries", reads),
@@ -114,7 +118,10 @@ pub(super) async fn description(
         ("sourceConstraints", strings(creators)),
         ("clusterStatistics", Json::Array(Vec::new())),
         ("clusterErrorStats", Json::Array(Vec::new())),
-    ]))
+    ];
+    Ok(Json::object(
+        members.into_iter().chain(source.view.is_some().then_some(("indexes", indexes))),
+    ))
 }
 
 fn fields(source: &Source) -> Json {

@@ -50,6 +50,8 @@ fn command_id(command: &Parsed) -> String {
         Statement::CreateView(create) => format!("view/{}/create", create.name),
         Statement::AlterView { name, .. } => format!("view/{name}/alter"),
         Statement::DropView { name, .. } => format!("view/{name}/drop"),
+        Statement::CreateIndex(create) => format!("view/{}/alter", create.view),
+        Statement::DropIndex { name, .. } => format!("index/{name}/drop"),
         Statement::InsertSelect { target, .. } => format!("stream/{target}/create"),
         Statement::Drop { kind, name, .. } => format!("{}/{name}/drop", kind.name()),
         Statement::Alter { kind, name, .. } => format!("{}/{name}/alter", kind.name()),

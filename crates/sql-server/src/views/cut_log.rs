@@ -67,10 +67,17 @@ impl CutLog {
     }
 }
 
-/// Tells the history which views are running, and the views what to do about failed rows.
+/// Tells the history which views are running, and the views their indexes and what to do about failed rows.
 pub(super) fn update_views(server: &Server) {
-    for name in server.metastore().engine.catalog.sources.keys() {
+    let metastore = server.metastore();
+    let catalog = &metastore.engine.catalog;
+    for (name, source) in &catalog.sources {
         if let Some(view) = RunningView::find(server, name) {
+            // The positions of the columns are valid only for the query that has these columns.
+            let is_current = source.query.as_ref() == Some(&view.query.query.id);
+            if let Some(steps) = view.steps().filter(|_| is_current) {
+                steps.set_indexes(catalog.indexed_columns(source));
+            }
             view.steps().inspect(|steps| steps.set_on_error(view.on_error(server)));
             view.query.streams().inspect(|streams| streams.wake());
         }

@@ -22,6 +22,7 @@ pub use builder::BatchBuilder;
 pub(crate) use encoding::{canonical, write_key_value};
 pub use evaluate::evaluate;
 pub use sort_key::write_sort_value;
+pub(crate) use sort_key::{can_read_ordered, read_ordered, write_ordered};
 pub use value::{IntegerKind, SmallDecimal, ValueRef};
 pub use vector::Vector;
 

@@ -18,10 +18,11 @@
 
 use ottla_java::decimal::Decimal;
 
-use super::ValueRef;
+use super::{IntegerKind, ValueRef};
 use crate::datum::{Datum, unpadded};
 use crate::jsonb::Jsonb;
 use crate::rules::{Collation, canonical_double};
+use crate::types::SqlType;
 
 const END: u8 = 0;
 const LOWEST_NULL: u8 = 1;
@@ -36,6 +37,30 @@ pub fn write_sort_value(
     out: &mut Vec<u8>,
 ) {
     write(value.into(), is_descending, false, collation, out);
+}
+
+/// Appends bytes that sort as the value does in PostgreSQL's default order, in which NULL is highest.
+pub(crate) fn write_ordered(value: ValueRef<'_>, out: &mut Vec<u8>) {
+    write(value, false, true, Collation::Postgresql, out);
+}
+
+/// Returns true if [`read_ordered`] can restore the values of this type.
+pub(crate) fn can_read_ordered(kind: &SqlType) -> bool {
+    IntegerKind::from_type(kind).is_some() || matches!(kind, SqlType::String | SqlType::Uuid)
+}
+
+/// Consumes what [`write_ordered`] has written. Returns `None` if the data is malformed.
+pub(crate) fn read_ordered(bytes: &mut &[u8], kind: &SqlType) -> Option<Datum> {
+    if *bytes.split_off_first()? == HIGHEST_NULL {
+        return Some(Datum::Null);
+    }
+    if let Some(kind) = IntegerKind::from_type(kind) {
+        let number = i64::from_be_bytes(bytes.split_off(..8)?.try_into().ok()?);
+        return Some(ValueRef::Integer(kind, number ^ i64::MIN).to_datum());
+    }
+    let length = bytes.iter().position(|byte| *byte == END)?;
+    let text: Vec<_> = bytes.split_off(..=length)?[..length].iter().map(|byte| byte - 1).collect();
+    Some(ValueRef::String(str::from_utf8(&text).ok()?).to_datum())
 }
 
 pub(super) fn write(

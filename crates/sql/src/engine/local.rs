@@ -15,7 +15,8 @@ use crate::batch::{Batch, ROWS_MAX};
 use crate::error::Result;
 use crate::executor::collect::Collector;
 use crate::executor::{
-    LocalQuery, PhysicalPlan, ScanRange, StoredRow, check_supervisor, query_budget,
+    LocalQuery, PhysicalPlan, RowCursor, ScanRange, StoredRow, ViewRows, check_supervisor,
+    query_budget,
 };
 use crate::expression::Supervisor;
 use crate::parser::syntax::SourceKind;
@@ -64,6 +65,9 @@ impl Engine {
             |topic: &InputTopic| (topic.name.clone(), ScanRange::of_topic(plan, &topic.name));
         let config = self.client_config();
         let selected = &plan.result().columns[..plan.selected];
+        let stored = self.stored_scans(plan);
+        let mut explanation = PhysicalPlan::new(plan, 1, &self.settings)?.to_string();
+        explanation.extend(stored.values().filter_map(|scans| scans.explanation.as_deref()));
         Ok(StandardClientQuery {
             columns: selected
                 .iter()
@@ -72,10 +76,10 @@ impl Engine {
             ranges: topics.iter().map(range).collect(),
             topics,
             config,
-            explanation: PhysicalPlan::new(plan, 1, &self.settings)?.to_string(),
+            explanation,
             starts_with_snapshot: plan.form == QueryForm::Relational
                 && !plan.nodes.iter().any(|node| matches!(node.operation, Operation::Lookup(..))),
-            stored: self.stored_scans(plan),
+            stored,
             collector: Collector::new(plan, budget.reserve()),
             local,
         })
@@ -153,6 +157,16 @@ impl StandardClientQuery {
     /// Returns true if [`load`](Self::load) can replace the records of a view's topic.
     pub fn can_load(&self, topic: &str) -> bool {
         self.stored.contains_key(topic)
+    }
+
+    /// Returns a cursor over the rows that the query needs from the view that has this topic.
+    pub fn open(&self, topic: &str, rows: &ViewRows) -> RunResult<RowCursor> {
+        rows.read(&self.stored[topic].selection)
+    }
+
+    /// Returns the number of rows that have reached `ORDER BY` and `LIMIT`, which a cursor needs.
+    pub fn matches(&self) -> usize {
+        self.collector.received()
     }
 
     /// Processes rows from the state of the view that has this topic.

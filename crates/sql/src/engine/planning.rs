@@ -350,6 +350,7 @@ impl Engine {
             has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
+            can_step: false,
         };
         self.running.insert(plan.id.clone(), running);
         self.choices.insert(plan.id.clone(), plan.choices);

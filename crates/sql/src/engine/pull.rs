@@ -146,6 +146,7 @@ impl Engine {
             has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
+            can_step: false,
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;

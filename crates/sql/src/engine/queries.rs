@@ -235,6 +235,7 @@ impl Engine {
             has_earlier_rules: false,
             used_columns: BTreeMap::new(),
             uses_watermark: false,
+            can_step: false,
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);

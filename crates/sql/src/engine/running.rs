@@ -78,6 +78,7 @@ impl Engine {
             self.check_topic_unshared(source)?;
         }
         self.catalog.sources.remove(name);
+        self.catalog.indexes.retain(|_, index| index.view != *name);
         if deletes_topic {
             self.topics.remove(&source.format.topic);
         }

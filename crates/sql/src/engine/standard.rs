@@ -2,6 +2,7 @@
 //! another plan wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
@@ -13,7 +14,7 @@ use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::result::result_sink;
-use crate::executor::{FAILURE_TOPIC_SUFFIX, PhysicalPlan, SteppedView, with_expiry};
+use crate::executor::{FAILURE_TOPIC_SUFFIX, KeySerde, PhysicalPlan, SteppedView, with_expiry};
 use crate::parser::syntax::{Query, SourceKind};
 use crate::parser::without_needless_quotes;
 use crate::rules::Rules;
@@ -37,6 +38,10 @@ pub(super) struct StandardQuery {
 impl StandardQuery {
     pub(super) fn has_state(&self) -> bool {
         self.layout.state_hash.is_some()
+    }
+
+    pub(super) fn can_step(&self) -> bool {
+        self.physical.can_step()
     }
 }
 
@@ -176,6 +181,7 @@ impl Engine {
             has_earlier_rules: false,
             used_columns: used_view_columns(&plan),
             uses_watermark: physical.uses_watermark(),
+            can_step: physical.can_step(),
             standard: Some(layout),
         };
         self.running.insert(id.clone(), running);
@@ -209,7 +215,7 @@ impl Engine {
             on_error: sink.view.as_ref()?.on_error,
             writer: application_id.into(),
             topic: sink.format.topic[..].into(),
-            key_columns: key.iter().flatten().map(|index| result.columns[*index].clone()).collect(),
+            keys: Arc::new(KeySerde::new(plan, sink)),
             key,
         })
     }

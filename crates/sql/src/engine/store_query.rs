@@ -6,11 +6,12 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::sorted_pull::Sorting;
 use super::{Engine, Materialization, ViewStores};
 use crate::catalog::{Source, ViewKey, WINDOW_COLUMNS, is_reserved};
 use crate::datum::{Datum, Row};
 use crate::dropped_rows::{DropReason, DroppedRows};
-use crate::executor::on_error;
+use crate::executor::{Selection, on_error, query_budget};
 use crate::expression::{Scope, TypedExpr};
 use crate::names;
 use crate::parser::syntax::{Comparison, Expr, Query};
@@ -35,6 +36,9 @@ pub struct PullQuery {
     pub columns: Vec<Column>,
     /// Keys to look up, or `None` to scan the table.
     pub keys: Option<Vec<Row>>,
+    /// The rows that a scan of a view must read.
+    pub selection: Selection,
+    pub(super) sorting: Option<Box<Sorting>>,
     /// Maximum number of rows to return.
     pub limit: Option<usize>,
     /// Receives the errors of expressions, without a query ID.
@@ -97,6 +101,8 @@ impl Engine {
             materialization: running.materialization.clone()?,
             columns: Vec::new(),
             keys: None,
+            selection: Selection::default(),
+            sorting: None,
             limit: None,
             reporter: None,
             on_error: None,
@@ -113,12 +119,22 @@ impl Engine {
         plan: &Plan,
         views: ViewStores,
     ) -> Option<PullQuery> {
-        let (first, rest) = plan.nodes.split_first().filter(|_| query.has_pull_syntax())?;
+        let (first, rest) = plan.nodes.split_first()?;
         let Operation::Scan(scan) = &first.operation else { return None };
         // The store has the types of the declaration.
         let source = self.catalog.sources.get(&scan.source.name)?;
         let mut pull = self.scan_store(source)?;
-        let filter = query.filter.as_ref();
+        if source.view.is_some() && views == ViewStores::Remote {
+            pull.selection = self.select_rows(plan, 0, source);
+        }
+        if !query.has_pull_syntax() && pull.selection.is_scan() {
+            return None;
+        }
+        if !plan.order.is_empty() || plan.offset > 0 {
+            let budget = query_budget(&self.settings, &self.memory_budget).ok()?;
+            pull.sorting = Some(Box::new(Sorting::new(plan, budget)?));
+        }
+        let filter = query.filter.as_ref().filter(|_| query.has_pull_syntax());
         pull.keys =
             filter.and_then(|filter| self.lookup_keys(source, filter, Language::Postgresql));
         let is_stored = match &source.view {
@@ -144,7 +160,7 @@ impl Engine {
                 _ => return None,
             });
         }
-        let columns = plan.result().columns.iter();
+        let columns = plan.result().columns[..plan.selected].iter();
         pull.columns = columns.map(|(name, kind)| Column::value(name, kind.clone())).collect();
         pull.limit = plan.limit;
         pull.on_error = Some(on_error(&self.settings));

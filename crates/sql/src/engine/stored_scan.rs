@@ -6,10 +6,10 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::{Engine, Materialization};
 use crate::batch::{Batch, BatchBuilder};
-use crate::executor::StoredRow;
+use crate::executor::{Selection, StoredRow};
 use crate::expression::TypedExpr;
 use crate::rules::Language;
-use crate::standard::{Node, Operation, Plan, QueryMode, Scan};
+use crate::standard::{Node, NodeId, Operation, Plan, QueryMode, Scan};
 use crate::types::Columns;
 
 /// A query's scans of one view.
@@ -17,28 +17,37 @@ pub(super) struct StoredScans {
     materialization: Materialization,
     /// The columns of each scan, and their values for a row of the view.
     scans: Vec<(Columns, Vec<TypedExpr>)>,
+    pub selection: Selection,
+    /// The line for `EXPLAIN`, unless all rows are read.
+    pub explanation: Option<String>,
 }
 
 impl Engine {
     /// Returns the scans of the topics for which a view's state gives the same rows.
     pub(super) fn stored_scans(&self, plan: &Plan) -> BTreeMap<String, StoredScans> {
         let mut by_topic = BTreeMap::<_, Vec<_>>::new();
-        for node in plan.nodes.iter().filter(|_| plan.mode == QueryMode::OneTime) {
+        for (id, node) in plan.nodes.iter().enumerate().filter(|_| plan.mode == QueryMode::OneTime)
+        {
             if let Operation::Scan(scan) = &node.operation {
-                by_topic.entry(&scan.source.format.topic).or_default().push((node, scan));
+                by_topic.entry(&scan.source.format.topic).or_default().push((id, node, scan));
             }
         }
-        let stored = |(topic, scans): (&String, Vec<(&Node, &Scan)>)| {
-            let name = &scans[0].1.source.name;
+        let stored = |(topic, scans): (&String, Vec<(NodeId, &Node, &Scan)>)| {
+            let name = &scans[0].2.source.name;
             let source = self.catalog.sources.get(name).filter(|source| source.view.is_some())?;
             let materialization =
                 self.running.get(source.query.as_ref()?)?.materialization.clone()?;
-            let convert = |(node, scan): &(&Node, &Scan)| {
+            let convert = |(_, node, scan): &(NodeId, &Node, &Scan)| {
                 let is_stored = scan.source.name == *name && self.state_has_rows_of(scan);
                 is_stored.then(|| (node.columns.clone(), self.stored_values(node, scan)))
             };
+            let selection = match scans[..] {
+                [(id, ..)] => self.select_rows(plan, id, source),
+                _ => Selection::default(),
+            };
+            let explanation = selection.explain(source);
             let scans = scans.iter().map(convert).collect::<Option<_>>()?;
-            Some((topic.clone(), StoredScans { materialization, scans }))
+            Some((topic.clone(), StoredScans { materialization, scans, selection, explanation }))
         };
         by_topic.into_iter().filter_map(stored).collect()
     }

@@ -198,6 +198,7 @@ impl Engine {
             self.check_view_replacement(replaced, &sink, &plan)?;
         }
         let prepared = self.prepare_standard(&id, &resolved.query, plan)?;
+        self.check_kept_indexes(&sink, prepared.can_step())?;
         self.register_schemas(&sink)?;
         let query = self.build_standard(id, &resolved.query, prepared, &sink)?;
         self.register_view(&query.id, written, &resolved, &sink);

@@ -33,6 +33,7 @@ pub(crate) struct Collector {
     held: Option<HeldRows>,
     page: Page,
     memory: Reservation,
+    received: usize,
 }
 
 /// Rows that cannot be sent before the input ends.
@@ -85,6 +86,7 @@ impl Collector {
                 group_bytes: 0,
             },
             memory,
+            received: 0,
         }
     }
 
@@ -93,7 +95,13 @@ impl Collector {
         self.page.rows_left == 0
     }
 
+    /// Returns the number of rows that have been added, without their copies.
+    pub fn received(&self) -> usize {
+        self.received
+    }
+
     pub fn add(&mut self, batch: &Batch, output: &mut RowOutput<'_>) -> Result<()> {
+        self.received += batch.len();
         let values = batch.select(&self.selected);
         if let Some(held) = &mut self.held {
             held.add(batch, &values);

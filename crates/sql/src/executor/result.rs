@@ -1,7 +1,7 @@
 //! Writes a persistent query's result to its topic and, for a table, to a store for pull queries.
 //!
-//! The store's keys and values are [`stored`](crate::stored) rows of the sink's key columns and
-//! value columns. Keys are normalized by [`Batch::write_key`], so that a lookup finds any equal key.
+//! The store's values are [`stored`](crate::stored) rows of the sink's value columns. Its keys are
+//! normalized by [`KeySerde`], so that a lookup finds any equal key.
 //! The store has no cache, because the changes of each key have already been combined.
 
 use std::sync::Arc;
@@ -17,18 +17,15 @@ use ottla_streams_core::{Error, ErrorKind, Result, Stores};
 
 use super::failure::Failure;
 use super::failure_log::FailureLog;
+use super::result_key::KeySerde;
 use super::sink::SinkEncoder;
 use super::{ResultSink, ResultWriter};
-use crate::batch::{Batch, BatchBuilder};
+use crate::batch::Batch;
 use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::environment::QueryEnvironment;
-use crate::expression::cast::convert;
 use crate::parser::syntax::{SourceKind, WindowClause, WindowKind};
-use crate::row::RowValue;
 use crate::standard::Plan;
 use crate::stored::RowSerde;
-use crate::types::Columns;
-use crate::types::SqlType;
 
 /// Name of the store that pull queries read.
 pub(crate) const RESULT_STORE: &str = "Result";
@@ -58,12 +55,12 @@ pub(crate) fn result_sink(
         let routing = if sink.has_key() { Routing::Producer } else { Routing::Undecided };
         return Ok(StreamWriter { encoder, routing, is_view }.into_sink(sink));
     }
-    let key_columns = key.iter().map(|index| result.columns[*index].clone()).collect();
-    let store = Some(store_builder(plan.window, key_columns)?);
+    let keys = Arc::new(KeySerde::new(plan, sink));
+    let store = Some(store_builder(plan.window, keys.clone())?);
     let window = plan.window.map(|window| {
         (window.kind, bounds.try_into().expect("a windowed key ends with both bounds"))
     });
-    let result_store = ResultStore { key: key.to_vec(), values, window };
+    let result_store = ResultStore { keys, values, window };
     let writer = TableWriter { encoder, store: result_store, is_view };
     Ok(ResultSink { topic, store, writer: Arc::new(move || Box::new(writer.clone())) })
 }
@@ -73,7 +70,7 @@ pub(super) fn stream_sink(sink: &Source, encoder: SinkEncoder) -> ResultSink {
     StreamWriter { encoder, routing: Routing::Producer, is_view: false }.into_sink(sink)
 }
 
-fn store_builder(window: Option<WindowClause>, key_columns: Columns) -> Result<StoreBuilder> {
+fn store_builder(window: Option<WindowClause>, keys: SerdeRef) -> Result<StoreBuilder> {
     let supplier = match window {
         None => Stores::persistent_timestamped_key_value_store(RESULT_STORE),
         Some(window) => match window.kind {
@@ -90,7 +87,6 @@ fn store_builder(window: Option<WindowClause>, key_columns: Columns) -> Result<S
             }
         },
     };
-    let keys: SerdeRef = Arc::new(KeySerde { columns: key_columns });
     let values: SerdeRef = Arc::new(EncodedRowSerde);
     Ok(Stores::timestamped_store_builder(supplier, Some(keys), Some(values))
         .with_caching_disabled())
@@ -210,7 +206,7 @@ impl ResultWriter for TableWriter {
             if *is_view {
                 record.timestamp = context.now();
             }
-            let key = key_buffer.fill(store.key.len(), |out| batch.write_key(row, &store.key, out));
+            let key = key_buffer.replace(|out| store.keys.write(batch, row, out));
             let value = record
                 .value
                 .is_some()
@@ -241,7 +237,7 @@ impl TableWriter {
         let mut key_buffer = RowBuffer::new();
         let mut value_buffer = RowBuffer::new();
         for row in 0..batch.len() {
-            let key = key_buffer.fill(store.key.len(), |out| batch.write_key(row, &store.key, out));
+            let key = key_buffer.replace(|out| store.keys.write(batch, row, out));
             let key_bytes = key.cast::<Vec<u8>>()?;
             let was_rejected = failures.retract_rejection(key_bytes, context)?;
             let is_deletion = batch.weights[row] < 0;
@@ -277,7 +273,7 @@ impl TableWriter {
 /// The result columns that make up the store's entries.
 #[derive(Clone)]
 struct ResultStore {
-    key: Vec<usize>,
+    keys: Arc<KeySerde>,
     values: Vec<usize>,
     /// The window type and the columns of the bounds.
     window: Option<(WindowKind, [usize; WINDOW_COLUMNS.len()])>,
@@ -325,16 +321,23 @@ impl RowBuffer {
 
     /// Replaces the row. `write` appends the encodings of its `count` values.
     fn fill(&mut self, count: usize, write: impl FnOnce(&mut Vec<u8>)) -> &Value {
+        self.replace(|bytes| {
+            bytes.put_u32(u32::try_from(count).expect("a statement's size limits its columns"));
+            write(bytes);
+        })
+    }
+
+    /// Replaces the content by what `write` appends.
+    fn replace(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> &Value {
         let bytes = self.0.get_mut::<Vec<u8>>().expect("a store without a cache keeps only bytes");
         bytes.clear();
-        bytes.put_u32(u32::try_from(count).expect("a statement's size limits its columns"));
         write(bytes);
         &self.0
     }
 }
 
-/// Writes the content of a [`RowBuffer`], and reads it as a [`RowValue`].
-struct EncodedRowSerde;
+/// Writes the content of a [`RowBuffer`], and reads it as a [`RowValue`](crate::row::RowValue).
+pub(super) struct EncodedRowSerde;
 
 impl Serde for EncodedRowSerde {
     fn serialize(&self, _topic: &str, value: &Value) -> Result<Bytes> {
@@ -347,41 +350,5 @@ impl Serde for EncodedRowSerde {
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
         RowSerde.deserialize(topic, bytes)
-    }
-}
-
-/// Like [`EncodedRowSerde`], but also writes the [`RowValue`] that a pull query looks up.
-pub(super) struct KeySerde {
-    pub columns: Columns,
-}
-
-impl Serde for KeySerde {
-    fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
-        let Some(key) = RowValue::columns(Some(value)) else {
-            return EncodedRowSerde.serialize(topic, value);
-        };
-        let mut builder = BatchBuilder::new(&self.columns);
-        key.iter().for_each(|value| builder.push(value.clone()));
-        builder.end_row(1, 0);
-        let columns: Vec<_> = (0..key.len()).collect();
-        let write = |out: &mut Vec<u8>| builder.finish().write_key(0, &columns, out);
-        EncodedRowSerde.serialize(topic, RowBuffer::new().fill(key.len(), write))
-    }
-
-    fn serialize_into(&self, topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
-        EncodedRowSerde.serialize_into(topic, value, out)
-    }
-
-    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
-        let mut key = RowSerde.deserialize(topic, bytes)?.take::<RowValue>()?;
-        for (value, (_, kind)) in key.iter_mut().zip(&self.columns) {
-            // Normalization loses the scale.
-            if kind.any(&|kind| matches!(kind, SqlType::Decimal(..)))
-                && let Ok(scaled) = convert(value, kind)
-            {
-                *value = scaled;
-            }
-        }
-        Ok(Value::new(key))
     }
 }

@@ -71,9 +71,7 @@ impl ScanRange {
         };
         let mut positions: Vec<_> = scan.columns.iter().map(position).collect();
         loop {
-            let mut readers =
-                (0..plan.nodes.len()).filter(|reader| plan.nodes[*reader].inputs.contains(&id));
-            let (Some(reader), None) = (readers.next(), readers.next()) else { return range };
+            let Some(reader) = plan.only_reader(id) else { return range };
             match &plan.nodes[reader].operation {
                 Operation::Filter(condition) => range.narrow(&condition.typed, &positions),
                 Operation::Project(values) => {
@@ -163,7 +161,8 @@ fn constant(expression: &TypedExpr) -> Option<i64> {
     }
 }
 
-fn is_constant(expression: &TypedExpr) -> bool {
+/// Returns true if an expression has the same value for all rows.
+pub(super) fn is_constant(expression: &TypedExpr) -> bool {
     match &*expression.form {
         Form::Literal(_) => true,
         Form::Cast(inner, _) | Form::Required(inner, _) => is_constant(inner),

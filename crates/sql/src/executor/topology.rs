@@ -22,7 +22,7 @@ use crate::parser::syntax::SourceKind;
 use crate::standard::plan::QueryForm;
 
 /// The store that all of a query's operators share.
-const STATE_STORE: &str = "State";
+pub(super) const STATE_STORE: &str = "State";
 /// A watermark waits for a poll to end and for the producer at each shuffle, and its results wait
 /// for the producer again. Kafka Streams' default for both settings is 100 ms.
 const WATERMARK_DEFAULTS: [(&str, &str); 2] = [("linger.ms", "10"), ("poll.ms", "25")];

@@ -99,6 +99,13 @@ impl Plan {
         matches!(self.result().operation, Operation::NumberCopies)
     }
 
+    /// Returns the node that reads a node's rows, unless there are several or none.
+    pub fn only_reader(&self, id: NodeId) -> Option<NodeId> {
+        let mut readers =
+            (0..self.nodes.len()).filter(|other| self.nodes[*other].inputs.contains(&id));
+        readers.next().filter(|_| readers.next().is_none())
+    }
+
     /// Returns the source of each scan, in the order of the query's text.
     pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
         self.nodes.iter().filter_map(|node| match &node.operation {

@@ -41,6 +41,7 @@ impl Simulation {
             partition_counts: Arc::default(),
             crashes: Some(crashes),
             boundaries: 0,
+            disk_reads: None,
         };
         Self { cluster, workers: Vec::new(), sink_topics: Vec::new() }
     }

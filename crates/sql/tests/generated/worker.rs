@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
@@ -18,6 +19,7 @@ use ottla_streams_core::topology::{PartitionCounts, TaskOptions, TaskPartitions}
 use ottla_streams_core::{Result, StreamsConfig, Topology};
 
 use crate::cut_log::CutLog;
+use crate::disks::Disks;
 use crate::topics::{Partition, Topics};
 
 /// The number of times that a thread with several tasks runs its loop in one turn.
@@ -48,6 +50,8 @@ pub struct Cluster {
     pub crashes: Option<Crashes>,
     /// The number of flush boundaries that tasks have reached.
     pub boundaries: u64,
+    /// If set, the stores have snapshots, and this counts the entries that are read from them.
+    pub disk_reads: Option<Arc<AtomicUsize>>,
 }
 
 /// A committed transaction of a view.
@@ -90,6 +94,7 @@ pub struct Worker {
 pub struct RunningTask {
     pub id: TaskId,
     pub task: Task,
+    disks: Disks,
     topology: Topology,
     partitions: TaskPartitions,
     /// The next offset to fetch, and the compaction horizon.
@@ -161,7 +166,10 @@ impl Worker {
         if has_output && cluster.crashes_now() {
             return self.restart(cluster);
         }
-        self.tasks.iter_mut().try_for_each(|one| one.task.committed(&ends))
+        self.tasks.iter_mut().try_for_each(|one| {
+            one.disks.save(&mut one.task)?;
+            one.task.committed(&ends)
+        })
     }
 
     /// Makes a transaction visible.
@@ -231,6 +239,7 @@ impl RunningTask {
         cluster: &Cluster,
     ) -> Result<Self> {
         let mut task = new_task(id, &topology, config, cluster)?;
+        let disks = cluster.disk_reads.as_ref().map(|reads| Disks::attach(&mut task, reads));
         for (store, changelog) in &partitions.changelogs {
             for record in cluster.topics.compacted(changelog, &cluster.rng) {
                 task.restore(store, record)?;
@@ -246,7 +255,7 @@ impl RunningTask {
             task.set_partition_time(&partition.0, *time);
         }
         task.init()?;
-        Ok(Self { id, task, topology, partitions, positions })
+        Ok(Self { id, task, disks: disks.unwrap_or_default(), topology, partitions, positions })
     }
 
     /// Fetches, processes and ticks. Returns the output.

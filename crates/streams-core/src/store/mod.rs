@@ -42,7 +42,7 @@ pub use key_value::KeyValueStore;
 pub(crate) use key_value::prefix_upper_bound;
 pub(crate) use layout::KeyLayout;
 pub(crate) use outer::{OuterEntry, Side};
-pub use rows::{Bounds, RowChange, StoreSnapshot, StoredRange, StoredRows};
+pub use rows::{Bounds, RowChange, StoreSnapshot, StoredRange, StoredRows, collect_rows};
 pub use session::SessionStore;
 pub(crate) use versioned::{NOT_PUT, VALID_TO_UNDEFINED};
 pub use versioned::{VersionedRecord, VersionedStore};

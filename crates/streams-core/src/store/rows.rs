@@ -47,6 +47,24 @@ pub trait StoreSnapshot: Send + Sync {
 
     /// Returns the first rows within `bounds`, up to the one that reaches `bytes_max`.
     fn read(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<(Bytes, Bytes)>>;
+
+    /// Returns the last rows within `bounds` in descending order, at least up to the one that reaches
+    /// `bytes_max`.
+    fn read_backward(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<(Bytes, Bytes)>>;
+}
+
+/// Collects rows up to the one that reaches `bytes_max`.
+pub fn collect_rows(
+    rows: impl Iterator<Item = Result<(Bytes, Bytes)>>,
+    bytes_max: usize,
+) -> Result<Vec<(Bytes, Bytes)>> {
+    let mut bytes = 0;
+    let fits = |row: &Result<(Bytes, Bytes)>| {
+        let has_room = bytes < bytes_max;
+        bytes += row.as_ref().map_or(0, |(key, value)| key.len() + value.len());
+        has_room
+    };
+    rows.take_while(fits).collect()
 }
 
 /// Approximate memory overhead of a row or a buffered change, in addition to its key and value.

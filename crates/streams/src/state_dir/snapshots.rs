@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use fjall::{Database, Snapshot};
-use ottla_streams_core::store::{Bounds, StoreSnapshot, StoredRange, StoredRows};
+use ottla_streams_core::store::{Bounds, StoreSnapshot, StoredRange, StoredRows, collect_rows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::store_rows::StoreRows;
@@ -63,14 +63,10 @@ impl StoreSnapshot for FrozenStore {
     }
 
     fn read(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<(Bytes, Bytes)>> {
-        self.with_rows(|rows| {
-            let mut bytes = 0;
-            let fits = |row: &Result<(Bytes, Bytes)>| {
-                let has_room = bytes < bytes_max;
-                bytes += row.as_ref().map_or(0, |(key, value)| key.len() + value.len());
-                has_room
-            };
-            rows.range(bounds).take_while(fits).collect()
-        })
+        self.with_rows(|rows| collect_rows(rows.range(bounds), bytes_max))
+    }
+
+    fn read_backward(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<(Bytes, Bytes)>> {
+        self.with_rows(|rows| rows.read_backward(bounds, bytes_max))
     }
 }

@@ -71,6 +71,36 @@ impl StoreRows {
         }
     }
 
+    /// Returns the last rows within `bounds` in descending order, at least up to the one that reaches
+    /// `bytes_max`. The store's own keyspace decides where they start, and a forward read from there
+    /// also finds the overflow entries.
+    pub fn read_backward(&self, bounds: Bounds, bytes_max: usize) -> Result<Vec<Row>> {
+        let shorten = |key: &Bytes| key.slice(..key.len().min(KEY_START_BYTES));
+        let key_of = |bound: &Bound<Bytes>| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => Some(shorten(key)),
+            Bound::Unbounded => None,
+        };
+        let from = key_of(&bounds.0).map_or(Bound::Unbounded, Bound::Included);
+        let to = key_of(&bounds.1).map_or(Bound::Unbounded, Bound::Included);
+        let mut start = bounds.0.clone();
+        let mut bytes = 0;
+        for entry in self.scan::<Bytes>(&self.rows, (from, to)).rev() {
+            let (key, value) = entry.into_inner().map_err(|error| store_error(&error))?;
+            let key = Bytes::copy_from_slice(&key);
+            if !bounds.contains(&key) {
+                continue;
+            }
+            bytes += key.len() + value.len();
+            if bytes >= bytes_max {
+                start = Bound::Included(key);
+                break;
+            }
+        }
+        let mut rows = self.range((start, bounds.1)).collect::<Result<Vec<_>>>()?;
+        rows.reverse();
+        Ok(rows)
+    }
+
     /// Returns the size of the files of the store's own keyspace.
     pub fn disk_bytes(&self) -> u64 {
         self.rows.disk_space()

@@ -37,6 +37,11 @@ impl Steps {
         self.lock().set_on_error(on_error);
     }
 
+    /// Sets the columns of each of the view's indexes. Until then, the view keeps those that it has.
+    pub fn set_indexes(&self, indexes: Vec<Vec<usize>>) {
+        self.lock().indexes = Some(indexes.into());
+    }
+
     /// Returns the view's rows as of a recent mark with these ends, if this server runs the view.
     pub fn rows_at(&self, ends: &Offsets) -> Option<ViewRows> {
         self.lock().rows_where(|mark| mark.ends() == ends)

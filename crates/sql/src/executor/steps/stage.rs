@@ -8,12 +8,16 @@ use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, OutputEnds};
 
 use super::Steps;
 use super::stepper::{Phase, TaskKey};
+use crate::batch::Batch;
 use crate::executor::dataflow::Dataflow;
 use crate::executor::failure_log::FailureLog;
+use crate::executor::indexes::{IndexWriter, Progress};
 use crate::executor::physical::Stage;
 use crate::executor::result::RESULT_STORE;
 use crate::executor::shuffle::numbered_barrier;
 use crate::executor::stage::{StageInput, StageOutput};
+use crate::executor::topology::STATE_STORE;
+use crate::executor::view_rows::ViewPart;
 
 /// A key in the main stage's own namespace, which exists if a row has failed in a source task.
 const SOURCE_FAILURES_KEY: [u8; 3] = [0, 0, 8];
@@ -24,6 +28,8 @@ pub(in crate::executor) struct SteppedStage {
     input: StageInput,
     dataflow: Dataflow,
     output: StageOutput,
+    /// Set once the task is running, if it has a part of a table.
+    indexes: Option<IndexWriter>,
     /// Set once the task is running.
     task: Option<TaskKey>,
     /// Whether an operator has results left to emit. The task takes no input until then, or its state
@@ -39,7 +45,16 @@ impl SteppedStage {
         dataflow: Dataflow,
         output: StageOutput,
     ) -> Self {
-        Self { steps, stage, input, dataflow, output, task: None, is_emitting: false }
+        Self {
+            steps,
+            stage,
+            input,
+            dataflow,
+            output,
+            indexes: None,
+            task: None,
+            is_emitting: false,
+        }
     }
 
     fn task(&self) -> TaskKey {
@@ -190,7 +205,7 @@ impl SteppedStage {
     fn publish(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
         let Some(held) = &mut self.output.held else { return Ok(()) };
         for batch in held.take(context)? {
-            self.output.write(&batch, &[], context)?;
+            self.write(&batch, context)?;
         }
         self.report_output();
         Ok(())
@@ -198,7 +213,24 @@ impl SteppedStage {
 
     fn store_held(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
         let Some(held) = &mut self.output.held else { return Ok(()) };
-        held.store(context)?.iter().try_for_each(|batch| self.output.write(batch, &[], context))
+        held.store(context)?.iter().try_for_each(|batch| self.write(batch, context))
+    }
+
+    /// Writes changes of the view's table.
+    fn write(&mut self, batch: &Batch, context: &mut BatchContext<'_>) -> Result<()> {
+        let indexes = self.indexes.as_ref().expect("the task has a part of a table");
+        indexes.around_write(batch, context, |context| self.output.write(batch, &[], context))
+    }
+
+    /// Builds or deletes a portion of an index. Returns true if there may be more to do.
+    fn advance_indexes(&mut self, context: &mut BatchContext<'_>) -> Result<bool> {
+        let Some(indexes) = &mut self.indexes else { return Ok(false) };
+        let Some(wanted) = self.steps.lock().indexes.clone() else { return Ok(false) };
+        let progress = indexes.advance(&wanted, context)?;
+        if progress == Progress::Finished {
+            self.steps.lock().on_indexed();
+        }
+        Ok(progress != Progress::Idle)
     }
 }
 
@@ -212,6 +244,8 @@ impl BatchProcessor for SteppedStage {
         self.task = Some(task);
         if let Some(held) = &mut self.output.held {
             held.restore(context)?;
+            let keys = self.steps.lock().keys();
+            self.indexes = Some(IndexWriter::restore(keys, context)?);
             self.steps.lock().has_source_failures |= context.get(&SOURCE_FAILURES_KEY)?.is_some();
         }
         self.input.init(&mut self.dataflow, &mut self.output, context)
@@ -252,12 +286,13 @@ impl BatchProcessor for SteppedStage {
             TaskKey::Source(input, _) => self.source_turn(input, context)?,
             TaskKey::Main(_) => self.main_turn(context)?,
         }
+        let is_indexing = self.advance_indexes(context)?;
         let mut stepper = self.steps.lock();
         stepper.end_turn(task, context.now());
         if stepper.needs_commit() {
             context.request_commit();
         }
-        Ok(self.is_emitting || was_emitting || stepper.has_news())
+        Ok(self.is_emitting || was_emitting || is_indexing || stepper.has_news())
     }
 
     fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
@@ -296,6 +331,9 @@ impl BatchProcessor for SteppedStage {
 
     fn committed(&mut self, context: &mut BatchContext<'_>, ends: &OutputEnds) -> Result<()> {
         let rows = if self.output.held.is_some() { context.snapshot(RESULT_STORE)? } else { None };
+        let has_indexes = self.indexes.as_ref().is_some_and(|indexes| !indexes.is_empty());
+        let indexes = if has_indexes { context.snapshot(STATE_STORE)? } else { None };
+        let rows = rows.map(|rows| ViewPart { rows, indexes });
         self.steps.lock().on_committed(self.task(), rows, ends, context.now());
         Ok(())
     }

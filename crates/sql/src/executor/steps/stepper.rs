@@ -11,14 +11,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_streams_core::store::StoreSnapshot;
 use ottla_streams_core::task::batch::{OutputEnds, ReadPosition};
 
 use super::inputs::{Input, Movement, Partition};
 use crate::cuts::{Cuts, Mark, SourceState};
-use crate::executor::ViewRows;
+use crate::executor::view_rows::ViewPart;
+use crate::executor::{KeySerde, ViewRows};
 use crate::row_error::OnError;
-use crate::types::Columns;
 use choice::Chooser;
 use marks::Marker;
 
@@ -36,7 +35,7 @@ pub(crate) struct SteppedView {
     pub topic: Arc<str>,
     /// The result columns that make up the key, if the result is a table.
     pub key: Option<Vec<usize>>,
-    pub key_columns: Columns,
+    pub keys: Arc<KeySerde>,
     pub on_error: OnError,
 }
 
@@ -71,7 +70,7 @@ struct MainTask {
     /// Whether the task has a row that it cannot compute.
     has_failures: bool,
     /// The task's part of the result, as of the last commit.
-    rows: Option<Arc<dyn StoreSnapshot>>,
+    rows: Option<ViewPart>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -104,6 +103,8 @@ pub(in crate::executor) struct Stepper {
     pub has_source_failures: bool,
     /// Whether the current step leaves its changes unpublished, because of a failed row.
     is_withheld: bool,
+    /// The columns of each index that the view should have, once they are known.
+    pub indexes: Option<Arc<[Vec<usize>]>>,
     chooser: Chooser,
     marker: Marker,
 }
@@ -135,6 +136,7 @@ impl Stepper {
             on_error: view.on_error,
             has_source_failures: false,
             is_withheld: false,
+            indexes: None,
             chooser: Chooser::new(view.cuts.clone(), topics, uses_clock),
             marker: Marker::new(view, uses_clock),
         }
@@ -209,6 +211,16 @@ impl Stepper {
         if std::mem::replace(&mut self.on_error, on_error) != on_error {
             self.chooser.repeat();
         }
+    }
+
+    /// Makes a finished change of the indexes visible to queries, which needs a commit and a mark.
+    pub fn on_indexed(&mut self) {
+        self.has_uncommitted = true;
+        self.chooser.repeat();
+    }
+
+    pub fn keys(&self) -> Arc<KeySerde> {
+        Arc::clone(&self.marker.keys)
     }
 
     pub fn rows_where(&self, matches: impl Fn(&Mark) -> bool) -> Option<ViewRows> {
@@ -338,7 +350,7 @@ impl Stepper {
     pub fn on_committed(
         &mut self,
         task: TaskKey,
-        rows: Option<Arc<dyn StoreSnapshot>>,
+        rows: Option<ViewPart>,
         ends: &OutputEnds,
         now: i64,
     ) {

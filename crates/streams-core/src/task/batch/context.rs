@@ -11,7 +11,7 @@ use super::{Confirmation, MESSAGE_BYTES_SETTING, OutputRecord, ReadPosition};
 use crate::error::{Error, Result};
 use crate::gate::GateRef;
 use crate::record::{RecordContext, RecordMetadata, check_timestamp};
-use crate::store::{StoreSnapshot, prefix_upper_bound};
+use crate::store::{StoreSnapshot, collect_rows, prefix_upper_bound};
 use crate::task::queue::RecordQueue;
 use crate::task::{InputRecord, Node, ProcessorContext, ProducerRecord, TaskState};
 
@@ -220,7 +220,26 @@ impl BatchContext<'_> {
         ProcessorContext { nodes: self.nodes, state: self.state, node: self.layout.node }
     }
 
-    /// Returns the committed rows of one of the stage's ordinary stores, if it is on disk.
+    /// Returns a serialized value from one of the stage's ordinary stores, which has no cache.
+    pub fn get_from(&mut self, store: &str, key: &[u8]) -> Result<Option<Bytes>> {
+        let (store, _) = self.stores().find_store(store)?;
+        self.state.stores[store].rows.get(key)
+    }
+
+    /// Returns the serialized rows from the key `from` on, up to the one that reaches `bytes_max`, in
+    /// one of the stage's ordinary stores, which has no cache.
+    pub fn read_from(
+        &mut self,
+        store: &str,
+        from: &[u8],
+        bytes_max: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
+        let (store, _) = self.stores().find_store(store)?;
+        let bounds = (Bound::Included(Bytes::copy_from_slice(from)), Bound::Unbounded);
+        collect_rows(self.state.stores[store].rows.range(bounds), bytes_max)
+    }
+
+    /// Returns the committed rows of one of the stage's stores, if it is on disk.
     pub fn snapshot(&mut self, store: &str) -> Result<Option<Arc<dyn StoreSnapshot>>> {
         let (store, _) = self.stores().find_store(store)?;
         Ok(self.state.stores[store].rows.snapshot())

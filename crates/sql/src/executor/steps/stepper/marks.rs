@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use ottla_streams_core::store::StoreSnapshot;
 use ottla_streams_core::task::batch::OutputEnds;
 
 use super::SteppedView;
 use crate::cuts::{CutRecord, Cuts, Mark, MarkStatus, Offsets, RETRY_MS, SourceState};
-use crate::executor::ViewRows;
-use crate::types::Columns;
+use crate::executor::view_rows::ViewPart;
+use crate::executor::{KeySerde, ViewRows};
 
 /// How long the rows of a superseded mark stay readable, for queries that also read a slower view.
 const ROWS_RETENTION_MS: i64 = 5000;
@@ -18,7 +17,7 @@ pub(super) struct Marker {
     cuts: Cuts,
     writer: Arc<str>,
     topic: Arc<str>,
-    key_columns: Columns,
+    pub keys: Arc<KeySerde>,
     uses_clock: bool,
     is_replacing: bool,
     /// The end offsets of the view's topic. `None` if they must be listed.
@@ -39,7 +38,7 @@ impl Marker {
             cuts: view.cuts.clone(),
             writer: Arc::clone(&view.writer),
             topic: Arc::clone(&view.topic),
-            key_columns: view.key_columns.clone(),
+            keys: Arc::clone(&view.keys),
             uses_clock,
             is_replacing: false,
             ends: None,
@@ -92,7 +91,7 @@ impl Marker {
         due_at: Option<i64>,
         topic_ids: BTreeMap<Arc<str>, u128>,
         has_failed: bool,
-        parts: Option<Vec<Arc<dyn StoreSnapshot>>>,
+        parts: Option<Vec<ViewPart>>,
         now: i64,
     ) {
         let mut frontier = state.frontier.clone();
@@ -118,7 +117,7 @@ impl Marker {
         if let Some(parts) =
             parts.filter(|parts| !parts.is_empty() && status == MarkStatus::Published)
         {
-            let rows = ViewRows::new(parts, self.key_columns.clone());
+            let rows = ViewRows::new(parts, Arc::clone(&self.keys));
             self.rows.push_back((Arc::clone(&mark), rows, now));
         }
         self.send(mark, now);
