@@ -348,7 +348,8 @@ impl Rows {
             ResultItem::Final(_)
             | ResultItem::Progress(_)
             | ResultItem::SnapshotEnd
-            | ResultItem::KeyFound(_) => None,
+            | ResultItem::KeyFound(_)
+            | ResultItem::Frontier(_) => None,
         };
         Some(match &mut self.source {
             RowSource::Query(rows) => rows.next().await?.into_iter().filter_map(convert).collect(),

@@ -47,7 +47,9 @@ use audit::Change;
 pub(crate) use distribute::topic_to_delete;
 pub(crate) use headless::run_file;
 pub(crate) use queries::is_push_id;
-pub(crate) use session::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session, check_overrides};
+pub(crate) use session::{
+    PARAMETERS, PARTITIONS, ROW_REQUEST, SKIPS_FORWARDING, Session, check_overrides,
+};
 pub(crate) use writes::Writes;
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.

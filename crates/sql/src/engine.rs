@@ -70,6 +70,7 @@ pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{Leftovers, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 pub use statement_plan::{columns_from_json, columns_to_json};
 pub use store_query::PullQuery;
+pub use stored_scan::StoredView;
 pub use topic_filter::{TopicFilter, processing_log_topic};
 pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 

@@ -166,7 +166,8 @@ fn messages(items: &[ResultItem], zone: Option<&Zone>) -> (Vec<u8>, Option<Resul
             ResultItem::Warning(_)
             | ResultItem::Progress(_)
             | ResultItem::SnapshotEnd
-            | ResultItem::KeyFound(_) => {}
+            | ResultItem::KeyFound(_)
+            | ResultItem::Frontier(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
             ResultItem::Error(error) => return (bytes, Some(Err(ApiError::clone(error)))),
         }

@@ -1,6 +1,5 @@
-//! Forwards a pull query to the server that hosts the partitions.
+//! Forwards a query to the server that has its rows.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::http::{Method, Request, header};
@@ -17,7 +16,8 @@ use super::warnings::{Warning, WarningCollector};
 use crate::json::{map, object, text};
 use crate::lines::LineBuffer;
 use crate::server::Server;
-use crate::statements::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session};
+use crate::statements::{PARAMETERS, SKIPS_FORWARDING, Session, Writes};
+use crate::views::offsets;
 
 /// Idle timeout for a response. A server sends blank lines while it has no rows.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,22 +51,22 @@ pub(super) struct ForwardedRows {
     host: String,
     body: OpenBody,
     lines: LineBuffer,
+    session: Writes,
 }
 
 impl ForwardedRows {
-    /// Requests the given partitions of a table from another server.
+    /// Requests rows from another server. `selection` is the request property that says which.
     pub async fn read(
         server: &Server,
         host: &str,
         statement: &str,
         session: &Session,
-        partitions: &BTreeSet<i32>,
+        selection: (&'static str, Json),
         timeout: Duration,
     ) -> Result<Self, ReadError> {
-        let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
         let request_properties = object([
             (SKIPS_FORWARDING, text("true")),
-            (PARTITIONS, text(partitions.join(","))),
+            selection,
             (PARAMETERS, session.parameters_to_json()),
         ]);
         let body = object([
@@ -104,7 +104,12 @@ impl ForwardedRows {
                 .unwrap_or(error_body);
             return Err(ReadError::Failed(format!("the server {host} responded: {message}")));
         }
-        Ok(Self { host: host.to_owned(), body, lines: LineBuffer::default() })
+        Ok(Self {
+            host: host.to_owned(),
+            body,
+            lines: LineBuffer::default(),
+            session: session.writes.clone(),
+        })
     }
 
     /// Returns the next rows, or `None` at the end. Processing errors from the other server are
@@ -113,9 +118,9 @@ impl ForwardedRows {
         loop {
             let mut found = RowBatch::default();
             while let Some(line) = self.lines.next() {
-                decode(line.trim_ascii(), &mut found, warnings).ok_or_else(|| {
-                    format!("cannot decode the response from server {}", self.host)
-                })?;
+                decode(line.trim_ascii(), &mut found, warnings, &self.session).ok_or_else(
+                    || format!("cannot decode the response from server {}", self.host),
+                )?;
             }
             if !found.rows.is_empty() || !found.keys.is_empty() {
                 return Ok(Some(found));
@@ -132,15 +137,23 @@ impl ForwardedRows {
 }
 
 /// Decodes a line, which is either a row in Base64 or a JSON object about the result.
-fn decode(line: &[u8], found: &mut RowBatch, warnings: &WarningCollector) -> Option<()> {
+fn decode(
+    line: &[u8],
+    found: &mut RowBatch,
+    warnings: &WarningCollector,
+    session: &Writes,
+) -> Option<()> {
     if !line.starts_with(b"{") {
         found.rows.push(read_row(&STANDARD.decode(line).ok()?.into())?);
         return Some(());
     }
     let json = Json::parse_exact(line).ok()?;
-    match json.get("warning") {
-        Some(warning) => warnings.add(Warning::from_json(warning)?),
-        None => found.keys.push(usize::try_from(json.get("keyFound")?.as_i64()?).ok()?),
+    if let Some(warning) = json.get("warning") {
+        warnings.add(Warning::from_json(warning)?);
+    } else if let Some(frontier) = json.get("frontier") {
+        session.add_seen(offsets::from_frontier(&offsets::frontier_from_json(frontier)?));
+    } else {
+        found.keys.push(usize::try_from(json.get("keyFound")?.as_i64()?).ok()?);
     }
     Some(())
 }

@@ -21,6 +21,7 @@ use std::time::Duration;
 use ottla_client::{Cluster, ConsumerConfig, TopicPartition};
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
+use ottla_sql::cuts::Frontier;
 use ottla_sql::datetime::{ZONE_SETTING, Zone, session_zone};
 use ottla_sql::datum::Row;
 use ottla_sql::engine::{ResultRow, SelectPlan, ViewStores};
@@ -78,6 +79,8 @@ pub(crate) enum ResultItem {
     SnapshotEnd,
     /// A pull query found rows for the key at this index. Sent only to other servers.
     KeyFound(usize),
+    /// The state of its sources in which a pull query reads a view. Sent only to other servers.
+    Frontier(Frontier),
     /// The query has ended for the given reason.
     Final(&'static str),
     /// The query has failed.
@@ -251,6 +254,9 @@ async fn select(
     text: &str,
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
+    if let Some(request) = &session.row_request {
+        return standard::serve(server, query, request);
+    }
     let views = AwaitedViews::new(server, session, query.sources());
     let mut stores = view_stores(server, query, &views, session);
     loop {

@@ -19,6 +19,7 @@ use super::notices::Notices;
 use super::warnings::Warning;
 use super::{QueryResult, ResultItem, RowStream};
 use crate::json::{number, object, rest_datum, strings, text};
+use crate::views::offsets::frontier_to_json;
 
 /// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,7 +177,10 @@ impl Encoder {
                 ResultItem::KeyFound(index) => {
                     format!("{}\n", object([("keyFound", number(index))]))
                 }
-                // Only pull queries on tables are forwarded, and they return no deletions.
+                ResultItem::Frontier(frontier) => {
+                    format!("{}\n", object([("frontier", frontier_to_json(frontier))]))
+                }
+                // No subscription is forwarded.
                 ResultItem::Deletion(_)
                 | ResultItem::Progress(_)
                 | ResultItem::SnapshotEnd
@@ -218,7 +222,8 @@ impl Encoder {
                 | ResultItem::Warning(_)
                 | ResultItem::Progress(_)
                 | ResultItem::SnapshotEnd
-                | ResultItem::KeyFound(_),
+                | ResultItem::KeyFound(_)
+                | ResultItem::Frontier(_),
                 _,
             ) => {
                 return String::new();

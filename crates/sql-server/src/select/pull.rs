@@ -30,12 +30,14 @@ use super::forward::{ForwardedRows, ReadError};
 use super::table::StoreCursor;
 use super::views::may_see_causes;
 use super::warnings::{Warning, WarningCollector};
-use super::{QueryResult, RowStream};
+use super::{QueryResult, ResultItem, RowStream};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::json::text;
 use crate::peers::is_alive;
 use crate::persistent::QueryHandle;
 use crate::server::Server;
-use crate::statements::Session;
+use crate::statements::{PARTITIONS, Session};
+use crate::views::offsets;
 
 /// Maximum number of row batches queued for a client.
 const QUEUE_CAPACITY: usize = 2;
@@ -365,15 +367,11 @@ impl PullExecution {
         if self.is_local(host) {
             return Ok(self.read_local(Some(partitions), result).await?);
         }
-        let mut rows = ForwardedRows::read(
-            &self.server,
-            host,
-            &self.text[..],
-            &self.session,
-            partitions,
-            timeout,
-        )
-        .await?;
+        let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
+        let selection = (PARTITIONS, text(partitions.join(",")));
+        let mut rows =
+            ForwardedRows::read(&self.server, host, &self.text, &self.session, selection, timeout)
+                .await?;
         result.start_read();
         let outcome = async {
             while result.needs_rows()
@@ -395,7 +393,15 @@ impl PullExecution {
     ) -> Result<(), String> {
         let steps = self.running.query.monitor.steps.as_ref();
         let stored = match steps.map(Steps::last_rows) {
-            Some(Some(rows)) => StoreCursor::for_view(&rows, &self.query, partitions),
+            Some(Some(rows)) => {
+                // These rows can be later than the state for which the query has waited.
+                let frontier = &rows.mark.frontier;
+                self.session.writes.add_seen(offsets::from_frontier(frontier));
+                if self.session.skips_forwarding {
+                    drop(result.rows.send(vec![ResultItem::Frontier(frontier.clone())]).await);
+                }
+                StoreCursor::for_view(&rows, &self.query, partitions)
+            }
             Some(None) if self.query.keys.is_none() => {
                 return Err("it is being restored".to_owned());
             }

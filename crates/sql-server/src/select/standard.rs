@@ -6,8 +6,9 @@
 mod compaction;
 mod gate;
 mod scan;
+mod state;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use ottla_client::TopicPartition;
 use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
-use ottla_sql::executor::{RowCursor, ViewRows, statement_error};
+use ottla_sql::executor::statement_error;
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
@@ -37,11 +38,13 @@ use crate::error::{ApiError, BAD_REQUEST};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
-use crate::views::ReadPoints;
+use crate::views::{ReadPoint, ReadPoints};
 pub(crate) use compaction::is_intact;
 use gate::Gate;
 pub(crate) use scan::ScanProgress;
 use scan::{Part, Scan};
+pub(super) use state::serve;
+use state::{StateReader, ViewStates};
 
 /// Maximum number of row groups queued for a client.
 const QUEUE_CAPACITY: usize = 4;
@@ -84,14 +87,21 @@ struct Client {
 }
 
 enum Reader {
-    Push(Box<Inputs>, ReadPoints),
+    Push(Box<PushReader>),
     OneTime(Box<Scan>),
+}
+
+struct PushReader {
+    inputs: Inputs,
+    points: ReadPoints,
+    /// The state of the first rows, and the views' rows that replace their topics up to there.
+    first: Option<(ReadPoint, BTreeMap<String, StateReader>)>,
 }
 
 /// How a query gets its reader.
 enum Start {
     Now(Reader),
-    AfterCatchUp { is_push: bool },
+    AfterCatchUp { is_push: bool, states: Box<ViewStates> },
 }
 
 impl Reader {
@@ -99,23 +109,34 @@ impl Reader {
         server: &Arc<Server>,
         query: &mut StandardClientQuery,
         views: &AwaitedViews,
+        states: ViewStates,
         is_push: bool,
     ) -> Result<Self, ApiError> {
         let inputs = query.topics.clone();
         let config = query.config.clone();
         let names: Vec<_> = inputs.iter().map(|topic| &topic.name[..]).collect();
-        let loadable: Vec<_> = names.iter().copied().filter(|name| query.can_load(name)).collect();
         let points = ReadPoints::new(server, &names);
         if is_push {
             points.synchronize().await;
-            return Ok(Self::Push(Box::new(Inputs::open(server, &inputs, &config).await?), points));
+            let mut inputs = Inputs::open(server, &inputs, &config).await?;
+            let mut first = None;
+            if let Some(point) =
+                points.first().filter(|_| query.starts_with_snapshot && !points.is_empty())
+            {
+                let readers = states.open(&point).await;
+                for topic in readers.keys() {
+                    inputs.skip_to(topic, point.ends(topic).expect("the rows belong to a mark"))?;
+                }
+                first = Some((point, readers));
+            }
+            return Ok(Self::Push(Box::new(PushReader { inputs, points, first })));
         }
         // A subscription receives the session's writes anyway.
         let (written, ()) =
             tokio::join!(views.wait_for_writes(server, &names), points.synchronize());
         written?;
         let scan =
-            Scan::open(server, &inputs, &loadable, query.ranges.clone(), &config, views, points);
+            Scan::open(server, &inputs, states, query.ranges.clone(), &config, views, points);
         Ok(Self::OneTime(Box::new(scan.await?)))
     }
 }
@@ -143,10 +164,11 @@ pub(super) async fn run(
     let mut query = run_blocking(move || engine.batch_query(&plan)).await?;
     let views = AwaitedViews::new(server, session, sources.iter().map(String::as_str));
     let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
+    let states = ViewStates::new(server, session, &query);
     let start = if pending.is_some() {
-        Start::AfterCatchUp { is_push }
+        Start::AfterCatchUp { is_push, states: Box::new(states) }
     } else {
-        Start::Now(Reader::open(server, &mut query, &views, is_push).await?)
+        Start::Now(Reader::open(server, &mut query, &views, states, is_push).await?)
     };
     let view_change = watch_definitions(server, &sources);
     let columns = query.columns.clone();
@@ -211,19 +233,19 @@ async fn execute(
     let read = async {
         let reader = match start {
             Start::Now(reader) => reader,
-            Start::AfterCatchUp { is_push } => {
+            Start::AfterCatchUp { is_push, states } => {
                 while let Some(progress) = views.wait(&server).await? {
                     views.check_withheld(&server).await?;
                     client.send(vec![ResultItem::Progress(progress)]).await?;
                 }
-                Reader::open(&server, &mut query, &views, is_push).await?
+                Reader::open(&server, &mut query, &views, *states, is_push).await?
             }
         };
         // The end offsets are fixed, so this finds every failure that was committed with those rows.
         client.warnings.add(views.check_failures(&server, Duration::ZERO).await?);
         match reader {
-            Reader::Push(inputs, points) => tokio::select! {
-                outcome = push(&server, query, *inputs, points, &reporter, &client) => outcome,
+            Reader::Push(reader) => tokio::select! {
+                outcome = push(&server, query, *reader, &reporter, &client) => outcome,
                 error = views.wait_for_failure(&server) => Err(error.into()),
             },
             Reader::OneTime(scan) => one_time(&server, query, *scan, &client).await,
@@ -238,15 +260,25 @@ async fn execute(
 async fn push(
     server: &Server,
     mut query: StandardClientQuery,
-    mut inputs: Inputs,
-    points: ReadPoints,
+    reader: PushReader,
     reporter: &ErrorReporter,
     client: &Client,
 ) -> Outcome {
+    let PushReader { mut inputs, points, first } = reader;
     let mut completeness = watch_partitions(&mut query, &inputs);
     let mut gate = Gate::new(server, &query, points);
+    if let Some((point, readers)) = first {
+        gate.start_at(&point, |topic| readers.contains_key(topic));
+        let now = gate.clock(server.admin.cluster().now_ms());
+        for (topic, reader) in readers {
+            query.follow_state(&topic, now);
+            let tick_at = query.passes_rows_through.then_some(now);
+            load(&mut query, &topic, reader, tick_at, client).await?;
+        }
+    }
     let mut is_in_snapshot = query.starts_with_snapshot;
-    let mut has_more = false;
+    // The first rows do not wait for new records.
+    let mut has_more = true;
     while !query.has_reached_limit() {
         let is_blocked = |key: &TopicPartition| query.is_blocked(&key.topic) || gate.holds(key);
         inputs.pause_blocked(is_blocked).map_err(|error| error.to_string())?;
@@ -312,8 +344,8 @@ async fn one_time(
     let mut reported_at = Instant::now();
     while let Some(part) = scan.next_part()? {
         let topics = match part {
-            Part::Stored(topic, rows) => {
-                load(&mut query, &topic, &rows, client).await?;
+            Part::Stored(topic, reader) => {
+                load(&mut query, &topic, reader, None, client).await?;
                 vec![topic]
             }
             Part::Topics(topics) => {
@@ -346,31 +378,24 @@ async fn one_time(
     Ok("Query Completed")
 }
 
-/// Passes the rows in a view's state to a one-time query.
+/// Passes the rows in a view's state to a query. With `tick_at`, a subscription emits them as it goes.
 async fn load(
     query: &mut StandardClientQuery,
     topic: &str,
-    rows: &ViewRows,
+    mut reader: StateReader,
+    tick_at: Option<i64>,
     client: &Client,
 ) -> Result<(), Stop> {
-    let mut cursor: Option<RowCursor> = None;
-    let mut has_more = true;
-    while has_more && !query.has_reached_limit() {
+    let unreadable =
+        |cause| format!("Cannot read the rows of topic '{topic}'. Run the query again: {cause}");
+    while !query.has_reached_limit()
+        && let Some(chunk) = reader.next_chunk(query.matches()).await.map_err(unreadable)?
+    {
         let step = |output: &mut RowOutput<'_>| {
-            let unreadable = |cause: Error| {
-                let message =
-                    format!("Cannot read the rows of topic '{topic}'. Run the query again");
-                Error::new(ErrorKind::Streams, message).caused_by(cause)
-            };
-            let cursor = match &mut cursor {
-                Some(cursor) => cursor,
-                unopened => unopened.insert(query.open(topic, rows).map_err(unreadable)?),
-            };
-            let chunk = cursor.next_chunk(query.matches()).map_err(unreadable)?;
-            let Some(chunk) = chunk else { return Ok(false) };
-            query.load(topic, &chunk, output).map(|()| true)
+            query.load(topic, &chunk, output)?;
+            tick_at.map_or(Ok(false), |now| query.tick(&|_, _| None, now, output))
         };
-        has_more = client.compute(step).await?;
+        client.compute(step).await?;
     }
     Ok(())
 }

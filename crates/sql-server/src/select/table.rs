@@ -151,7 +151,7 @@ impl StoreCursor {
 
 /// Runs a read that waits for the stream thread. It must never wait for the client, which could
 /// exhaust the thread pool.
-async fn read_blocking<T: Send + 'static>(
+pub(super) async fn read_blocking<T: Send + 'static>(
     read: impl FnOnce() -> ottla_streams::Result<T> + Send + 'static,
 ) -> Result<T, String> {
     let outcome = tokio::task::spawn_blocking(read).await;

@@ -12,6 +12,7 @@ use ottla_http_server::{Login, RequestInfo};
 use ottla_sql::Engine;
 use ottla_sql::datetime::ZONE_SETTING;
 use ottla_sql::engine::{columns_from_json, columns_to_json, requested_language};
+use ottla_sql::executor::RowRequest;
 use ottla_sql::executor::on_error;
 use ottla_sql::expression::{Settings, is_enabled};
 use ottla_sql::functions::FunctionRegistry;
@@ -36,6 +37,7 @@ use crate::server::Server;
 /// forwarding, the partitions to read, and the values of the query's parameters.
 pub(crate) const SKIPS_FORWARDING: &str = "request.ksql.query.pull.skip.forwarding";
 pub(crate) const PARTITIONS: &str = "request.ksql.query.pull.partitions";
+pub(crate) const ROW_REQUEST: &str = "request.ottla.query.view.rows";
 pub(crate) const PARAMETERS: &str = "request.ottla.query.parameters";
 
 /// Settings and variables that come with a request's statements.
@@ -56,6 +58,8 @@ pub(crate) struct Session {
     pub skips_forwarding: bool,
     /// Partitions that a forwarded pull query reads, or `None` for all.
     pub partitions: Option<BTreeSet<i32>>,
+    /// The rows of a view that another server requests, in place of the query's result.
+    pub row_request: Option<RowRequest>,
     /// The request's `Authorization` header, which is forwarded to other servers.
     pub authorization: Option<HeaderValue>,
     /// The sender of the statements, whose ACLs apply to them.
@@ -161,6 +165,10 @@ impl Session {
             .map_err(|_| {
                 ApiError::new(BAD_REQUEST, format!("{PARTITIONS} is not a list of numbers"))
             })?;
+        let invalid = || ApiError::new(BAD_REQUEST, format!("{ROW_REQUEST} is invalid"));
+        let row_request = request_property(ROW_REQUEST);
+        session.row_request =
+            row_request.map(|one| RowRequest::decode(&one).ok_or_else(invalid)).transpose()?;
         let parameters = body.get("requestProperties").and_then(|all| all.get(PARAMETERS));
         if let Some(parameters) = parameters.filter(|parameters| !parameters.is_null()) {
             session.parameters = parameters_from_json(parameters)

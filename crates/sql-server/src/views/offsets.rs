@@ -7,8 +7,11 @@ use std::time::Duration;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error, TopicPartition};
-use ottla_sql::cuts::Frontier;
+use ottla_sql::cuts::{Frontier, Offsets as TopicOffsets};
 use ottla_sql::engine::PersistentQuery;
+use ottla_sql::json::Json;
+
+use crate::json::number;
 
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
@@ -104,6 +107,23 @@ pub(crate) fn from_frontier(frontier: &Frontier) -> Offsets {
             .map(|(index, offset)| (TopicPartition::new(Arc::clone(topic), index), offset))
     });
     topics.collect()
+}
+
+pub(crate) fn frontier_to_json(frontier: &Frontier) -> Json {
+    let array = |offsets: &TopicOffsets| offsets.iter().map(|(_, offset)| number(offset)).collect();
+    Json::Object(
+        frontier.iter().map(|(topic, own)| (topic.to_string(), Json::Array(array(own)))).collect(),
+    )
+}
+
+pub(crate) fn frontier_from_json(json: &Json) -> Option<Frontier> {
+    let topic = |(topic, offsets): &(String, Json)| {
+        let Json::Array(offsets) = offsets else { return None };
+        let offsets =
+            (0..).zip(offsets).map(|(partition, offset)| Some((partition, offset.as_i64()?)));
+        Some((topic[..].into(), offsets.collect::<Option<_>>()?))
+    };
+    json.members().iter().map(topic).collect()
 }
 
 /// Returns the number of offsets that a frontier lacks, in the topics that it has.

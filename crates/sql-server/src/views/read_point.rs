@@ -105,6 +105,11 @@ impl ReadPoints {
         self.agreement(|_| false)
     }
 
+    /// Returns the state for a subscription's first rows. Only their changes wait for a paused view.
+    pub fn first(&self) -> Option<ReadPoint> {
+        self.common().or_else(|| self.latest())
+    }
+
     fn agreement(&self, is_halted: impl Fn(&RunningView) -> bool) -> Option<ReadPoint> {
         let server = &self.server;
         let history = &server.cuts.history;

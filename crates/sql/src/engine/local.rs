@@ -9,14 +9,13 @@ use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::Confirmation;
 
-use super::stored_scan::StoredScans;
+use super::stored_scan::{StoredScans, StoredView};
 use super::{Engine, InputTopic, QueryChoices, RowOutput};
 use crate::batch::{Batch, ROWS_MAX};
 use crate::error::Result;
 use crate::executor::collect::Collector;
 use crate::executor::{
-    LocalQuery, PhysicalPlan, RowCursor, ScanRange, StoredRow, ViewRows, check_supervisor,
-    query_budget,
+    LocalQuery, PhysicalPlan, ScanRange, StoredRow, check_supervisor, query_budget,
 };
 use crate::expression::Supervisor;
 use crate::parser::syntax::SourceKind;
@@ -44,6 +43,8 @@ pub struct StandardClientQuery {
     /// Whether the query is a subscription that should get no [`tick`](Self::tick) before it has
     /// read the existing records. Its first rows are then the current rows.
     pub starts_with_snapshot: bool,
+    /// Whether the query only filters and projects, so that some input rows give some of its rows.
+    pub passes_rows_through: bool,
     /// The topics of views whose state can replace their records.
     stored: BTreeMap<String, StoredScans>,
     local: LocalQuery,
@@ -65,7 +66,13 @@ impl Engine {
             |topic: &InputTopic| (topic.name.clone(), ScanRange::of_topic(plan, &topic.name));
         let config = self.client_config();
         let selected = &plan.result().columns[..plan.selected];
-        let stored = self.stored_scans(plan);
+        let has_any = |matches: fn(&Operation) -> bool| {
+            plan.nodes.iter().any(|node| matches(&node.operation))
+        };
+        let starts_with_snapshot = plan.form == QueryForm::Relational
+            && !has_any(|operation| matches!(operation, Operation::Lookup(..)));
+        let reads_state = plan.mode == QueryMode::OneTime || starts_with_snapshot;
+        let stored = if reads_state { self.stored_scans(plan) } else { BTreeMap::new() };
         let mut explanation = PhysicalPlan::new(plan, 1, &self.settings)?.to_string();
         explanation.extend(stored.values().filter_map(|scans| scans.explanation.as_deref()));
         Ok(StandardClientQuery {
@@ -77,8 +84,13 @@ impl Engine {
             topics,
             config,
             explanation,
-            starts_with_snapshot: plan.form == QueryForm::Relational
-                && !plan.nodes.iter().any(|node| matches!(node.operation, Operation::Lookup(..))),
+            starts_with_snapshot,
+            passes_rows_through: !has_any(|operation| {
+                !matches!(
+                    operation,
+                    Operation::Scan(_) | Operation::Filter(_) | Operation::Project(_)
+                )
+            }),
             stored,
             collector: Collector::new(plan, budget.reserve()),
             local,
@@ -154,14 +166,16 @@ impl StandardClientQuery {
         Ok(())
     }
 
-    /// Returns true if [`load`](Self::load) can replace the records of a view's topic.
-    pub fn can_load(&self, topic: &str) -> bool {
-        self.stored.contains_key(topic)
+    /// Returns the topics whose records [`load`](Self::load) can replace, and their views.
+    pub fn stored_views(&self) -> BTreeMap<String, StoredView> {
+        self.stored.iter().map(|(topic, scans)| (topic.clone(), scans.view.clone())).collect()
     }
 
-    /// Returns a cursor over the rows that the query needs from the view that has this topic.
-    pub fn open(&self, topic: &str, rows: &ViewRows) -> RunResult<RowCursor> {
-        rows.read(&self.stored[topic].selection)
+    /// Prepares a subscription to [`load`](Self::load) a view's rows as of the time `now`, and then to
+    /// process only the later records of its topic.
+    pub fn follow_state(&mut self, topic: &str, now: i64) {
+        self.local.follow_state(topic);
+        self.local.set_clock(now);
     }
 
     /// Returns the number of rows that have reached `ORDER BY` and `LIMIT`, which a cursor needs.

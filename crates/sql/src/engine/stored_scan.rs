@@ -1,4 +1,4 @@
-//! Lets a one-time query read a view's rows from its state, instead of the records of its topic.
+//! Lets a query read a view's rows from its state, instead of the records of its topic.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,26 @@ use crate::batch::{Batch, BatchBuilder};
 use crate::executor::{Selection, StoredRow};
 use crate::expression::TypedExpr;
 use crate::rules::Language;
-use crate::standard::{Node, NodeId, Operation, Plan, QueryMode, Scan};
+use crate::standard::{Node, NodeId, Operation, Plan, Scan};
 use crate::types::Columns;
+
+/// A view whose state a query can read.
+#[derive(Clone)]
+pub struct StoredView {
+    pub name: String,
+    /// The ID of the view's query.
+    pub query: String,
+    /// The name of the store that has the rows.
+    pub store: String,
+    pub selection: Selection,
+}
 
 /// A query's scans of one view.
 pub(super) struct StoredScans {
     materialization: Materialization,
     /// The columns of each scan, and their values for a row of the view.
     scans: Vec<(Columns, Vec<TypedExpr>)>,
-    pub selection: Selection,
+    pub view: StoredView,
     /// The line for `EXPLAIN`, unless all rows are read.
     pub explanation: Option<String>,
 }
@@ -26,8 +37,7 @@ impl Engine {
     /// Returns the scans of the topics for which a view's state gives the same rows.
     pub(super) fn stored_scans(&self, plan: &Plan) -> BTreeMap<String, StoredScans> {
         let mut by_topic = BTreeMap::<_, Vec<_>>::new();
-        for (id, node) in plan.nodes.iter().enumerate().filter(|_| plan.mode == QueryMode::OneTime)
-        {
+        for (id, node) in plan.nodes.iter().enumerate() {
             if let Operation::Scan(scan) = &node.operation {
                 by_topic.entry(&scan.source.format.topic).or_default().push((id, node, scan));
             }
@@ -35,8 +45,8 @@ impl Engine {
         let stored = |(topic, scans): (&String, Vec<(NodeId, &Node, &Scan)>)| {
             let name = &scans[0].2.source.name;
             let source = self.catalog.sources.get(name).filter(|source| source.view.is_some())?;
-            let materialization =
-                self.running.get(source.query.as_ref()?)?.materialization.clone()?;
+            let query = source.query.clone()?;
+            let materialization = self.running.get(&query)?.materialization.clone()?;
             let convert = |(_, node, scan): &(NodeId, &Node, &Scan)| {
                 let is_stored = scan.source.name == *name && self.state_has_rows_of(scan);
                 is_stored.then(|| (node.columns.clone(), self.stored_values(node, scan)))
@@ -47,7 +57,9 @@ impl Engine {
             };
             let explanation = selection.explain(source);
             let scans = scans.iter().map(convert).collect::<Option<_>>()?;
-            Some((topic.clone(), StoredScans { materialization, scans, selection, explanation }))
+            let store = materialization.store.to_string();
+            let view = StoredView { name: name.clone(), query, store, selection };
+            Some((topic.clone(), StoredScans { materialization, scans, view, explanation }))
         };
         by_topic.into_iter().filter_map(stored).collect()
     }

@@ -10,12 +10,13 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use super::dataflow::{Dataflow, Host};
 use super::failure::{Failure, FailureChanges, failed_row};
 use super::operator::State;
+use super::operators::latest::IN_ORDER;
 use super::physical::{Action, PhysicalPlan, Stage, StepId};
 use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
 use super::{MEMORY_LIMIT, number_setting, on_error};
-use crate::batch::Batch;
+use crate::batch::{Batch, Vector};
 use crate::budget::{MemoryBudget, Reservation};
 use crate::dropped_rows::DroppedRows;
 use crate::environment::QueryEnvironment;
@@ -24,6 +25,7 @@ use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
 use crate::row_error::OnError;
 use crate::standard::plan::Plan;
+use crate::types::SqlType;
 
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
@@ -181,13 +183,18 @@ impl LocalQuery {
         self.storage.check_failures(false)
     }
 
-    /// Passes rows of a table to a one-time query, in place of the records of its topic. `index` counts
+    /// Tells a subscription that a topic's records follow the rows that it gets from [`load`](Self::load).
+    pub fn follow_state(&mut self, topic: &str) {
+        self.inputs.get_mut(topic).expect("the query reads the topic").follows_state = true;
+    }
+
+    /// Passes rows of a table to the query, in place of the records of its topic so far. `index` counts
     /// the plan's scans of that topic.
     pub fn load(
         &mut self,
         topic: &str,
         index: usize,
-        rows: Batch,
+        mut rows: Batch,
         output: Output<'_>,
     ) -> Result<()> {
         let (scan, _) = self.plan.scans(topic).nth(index).expect("the query has the scan");
@@ -196,10 +203,25 @@ impl LocalQuery {
         };
         reserve_values(rows.memory_bytes())
             .map_err(|error| Error::new(ErrorKind::Streams, error))?;
+        let follows_state = self.inputs[topic].follows_state;
+        if follows_state {
+            rows.origins = vec![IN_ORDER; rows.len()];
+            if self.plan.fails_rows {
+                let mut causes = Vector::new(&SqlType::String);
+                causes.resize(rows.len());
+                rows.columns.push(Arc::new(causes));
+            }
+        }
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
-        self.dataflow.push(latest, rows, i64::MIN, &mut host)?;
+        // Only rows that can change later must be remembered.
+        self.dataflow.push(if follows_state { scan } else { latest }, rows, i64::MIN, &mut host)?;
         self.dataflow.check_limits(&host)?;
         self.storage.check_failures(false)
+    }
+
+    /// Sets the value of `NOW()` for the rows that a subscription loads.
+    pub fn set_clock(&mut self, now: i64) {
+        self.dataflow.set_clock(now);
     }
 
     /// Emits everything that a push query can emit, given each partition's backlog. Returns true if

@@ -50,7 +50,7 @@ pub use distribution::ResultPartitioner;
 pub use failure::{FailedRows, statement_error};
 pub use failure_log::FAILURE_TOPIC_SUFFIX;
 pub(crate) use indexes::Ordering;
-pub use indexes::{RowCursor, Selection};
+pub use indexes::{RowCursor, RowRequest, Selection};
 pub use local::LocalQuery;
 pub(crate) use local::{check_supervisor, query_budget};
 pub(crate) use lowering::LoweredQuery;

@@ -138,7 +138,7 @@ impl<'a> Placement<'a> {
     fn node(&mut self, id: NodeId) -> Placed {
         let node = &self.plan.nodes[id];
         match &node.operation {
-            Operation::Scan(scan) => self.scan(node, scan),
+            Operation::Scan(scan) => self.scan(id, scan),
             Operation::SingleRow => self.single_row(node),
             Operation::NumberCopies | Operation::SpreadCopies => self.copies(node),
             Operation::Filter(condition) => {
@@ -231,7 +231,8 @@ impl<'a> Placement<'a> {
         Placed { partitioning: input.partitioning, ..placed }
     }
 
-    fn scan(&mut self, node: &Node, scan: &Scan) -> Placed {
+    fn scan(&mut self, id: NodeId, scan: &Scan) -> Placed {
+        let node = &self.plan.nodes[id];
         let topics = &mut self.physical.topics;
         let topic = &scan.source.format.topic;
         let index = topics.iter().position(|known| known == topic).unwrap_or_else(|| {
@@ -252,7 +253,12 @@ impl<'a> Placement<'a> {
             self.physical.steps[records.step].columns.clone_from(&stored.columns);
         }
         let records = self.group_by(Placed { content: Content::Upserts, ..records }, key);
-        let action = Action::Run(latest::latest(&stored, self.plan.mode));
+        let filter =
+            match self.plan.only_reader(id).map(|reader| &self.plan.nodes[reader].operation) {
+                Some(Operation::Filter(condition)) => Some(condition.typed.clone()),
+                _ => None,
+            };
+        let action = Action::Run(latest::latest(&stored, self.plan.mode, filter));
         let description = format!("Latest row by {}", column_names(&node.columns, key));
         let step = self.add(action, &[records.step], &node.columns, description);
         self.add_state(step, format!("latest {key:?}"), "one row per key");

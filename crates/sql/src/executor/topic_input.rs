@@ -7,6 +7,7 @@ use ottla_streams_core::task::batch::Confirmation;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
+use super::operators::latest::IN_ORDER;
 use super::physical::{PhysicalPlan, StepId};
 use super::progress::{Frontier, PartitionClock, Progress};
 use super::source::SourceReader;
@@ -27,6 +28,8 @@ pub(super) struct TopicInput {
     pub confirmations: BTreeMap<i32, Confirmation>,
     /// Whether a confirmation covers only processed records, so that the backlog does not matter.
     pub trusts_confirmations: bool,
+    /// Whether the records are a view's changes since the rows that the query has loaded from its state.
+    pub follows_state: bool,
 }
 
 #[derive(Clone)]
@@ -61,6 +64,7 @@ impl TopicInput {
             awaits_future_times: plan.form == QueryForm::Final,
             confirmations: BTreeMap::new(),
             trusts_confirmations: false,
+            follows_state: false,
         })
     }
 
@@ -113,7 +117,9 @@ impl TopicInput {
                 .map_err(|error| Error::new(ErrorKind::Streams, error))?;
             if scan.kind == SourceKind::Table {
                 // The next operator needs the partition to decide which row is the latest.
-                batch.origins = vec![last.partition.cast_unsigned(); batch.len()];
+                let origin =
+                    if self.follows_state { IN_ORDER } else { last.partition.cast_unsigned() };
+                batch.origins = vec![origin; batch.len()];
             }
             let clock =
                 scan.clocks.entry(last.partition).or_insert_with(|| PartitionClock::new(-1));

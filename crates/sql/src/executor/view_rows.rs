@@ -9,13 +9,15 @@ use ottla_streams_core::store::StoreSnapshot;
 use super::entries::malformed_state;
 use super::indexes::{RowCursor, Selection};
 use super::result_key::KeySerde;
-use crate::datum::Row;
+use crate::cuts::Mark;
+use crate::datum::{Datum, Row};
 use crate::stored::read_row;
 
 /// The rows of a view. They stay the same while the view advances, but cannot be read once its tasks
 /// have closed.
 #[derive(Clone)]
 pub struct ViewRows {
+    pub mark: Arc<Mark>,
     pub(super) parts: Arc<[ViewPart]>,
     pub(super) keys: Arc<KeySerde>,
 }
@@ -36,9 +38,27 @@ pub struct StoredRow {
     pub time_ms: i64,
 }
 
+impl StoredRow {
+    /// Returns the values, the key, the key's length and the time as one row, for another server.
+    pub fn into_row(self) -> Row {
+        let Self { key, mut values, time_ms } = self;
+        let trailer = [key.len() as i64, time_ms].map(Datum::Bigint);
+        values.extend(key.into_iter().chain(trailer));
+        values
+    }
+
+    /// Reverses [`into_row`](Self::into_row).
+    pub fn from_row(mut values: Row) -> Option<Self> {
+        let time_ms = values.pop()?.as_i64()?;
+        let key_len = usize::try_from(values.pop()?.as_i64()?).ok()?;
+        let key = values.split_off(values.len().checked_sub(key_len)?);
+        Some(Self { key, values, time_ms })
+    }
+}
+
 impl ViewRows {
-    pub(super) fn new(parts: Vec<ViewPart>, keys: Arc<KeySerde>) -> Self {
-        Self { parts: parts.into(), keys }
+    pub(super) fn new(mark: Arc<Mark>, parts: Vec<ViewPart>, keys: Arc<KeySerde>) -> Self {
+        Self { mark, parts: parts.into(), keys }
     }
 
     /// Returns the row with this key, which the task for `partition` has.

@@ -68,7 +68,7 @@ impl View {
             found.extend(results.iter().map(|result| to_row(&result.columns)));
             Ok(())
         };
-        let mut cursor = query.open("v", rows)?;
+        let mut cursor = rows.read(&query.stored_views()["v"].selection)?;
         while let Some(chunk) = cursor.next_chunk(query.matches())? {
             query.load("v", &chunk, &mut output)?;
         }

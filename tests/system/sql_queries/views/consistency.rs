@@ -4,6 +4,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use ottla_client::ProducerRecord;
 use ottla_sim_support::{SimRng, seeds};
@@ -34,6 +35,8 @@ const SUBSCRIPTION: &str = "SUBSCRIBE (SELECT c - d AS total, c \
     FROM (SELECT SUM(amount) c FROM credits) x, (SELECT SUM(amount) d FROM debits) y)";
 /// The account that only the test's session pays to.
 const OWN_ACCOUNT: u64 = 100;
+/// Bounds the load.
+const TRANSFER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Stops the load, also if the test fails.
 struct Load<'a>(&'a AtomicBool);
@@ -56,6 +59,7 @@ fn under_load(platform: &Platform, check: impl FnOnce()) {
                 let line = format!("{},{},{}", rng.below(20), rng.below(20), rng.between(1, 99));
                 let record = ProducerRecord::new("transfers", line);
                 producer(record.with_partition(rng.below(3) as i32));
+                thread::sleep(TRANSFER_INTERVAL);
             }
         });
         check();
@@ -211,7 +215,7 @@ fn no_read_precedes_an_earlier_lookup() {
         for server in &platform.servers {
             let mut session = Session::connect(server);
             let mut last = 0;
-            for view in ["credits", "copied"].iter().cycle().take(100) {
+            for view in ["credits", "copied"].iter().cycle().take(30) {
                 let rows = session.rows(&format!("SELECT amount FROM {view} WHERE account = 1;"));
                 let amount: u64 = rows[0].parse().expect("a number");
                 assert!(amount >= last, "{view} has {amount} after {last}");

@@ -25,6 +25,66 @@ fn a_view_that_exceeds_the_memory_limit_is_read_on_every_server() {
         };
         assert_eq!(limited("SELECT id FROM notes WHERE next = 8;"), "id\n7\n");
         assert_eq!(limited("SELECT next - id AS n FROM notes LIMIT 1;"), "n\n1\n");
+        assert_eq!(
+            limited("SELECT COUNT(*) AS n, MAX(next) AS m FROM notes;"),
+            "n,m\n20000,20000\n"
+        );
+        assert_eq!(limited("SELECT SUM(next) AS n FROM notes WHERE id BETWEEN 2 AND 3;"), "n\n7\n");
+        assert_eq!(limited("SUBSCRIBE notes LIMIT 1;").lines().count(), 2);
+        let filtered = limited("SUBSCRIBE (SELECT id, note FROM notes WHERE next = 8) LIMIT 1;");
+        assert!(filtered.contains(&format!("7,{:0500}", 7)), "{filtered}");
+    }
+}
+
+#[test]
+fn changes_replace_the_rows_that_a_subscription_has_read_from_the_state() {
+    const KEYS: [&str; 14] = [
+        "id",
+        "id::text",
+        "id * 1.50",
+        "id / 3.0::float8",
+        "id = 1",
+        "NULLIF(id, 1)",
+        "TO_TIMESTAMP(id / 7.0)",
+        "TO_TIMESTAMP(id / 7.0)::time",
+        "DATE '2020-01-01' + id",
+        "id * INTERVAL '25 hours'",
+        "ARRAY[id, 1]",
+        "JSONB_BUILD_OBJECT('a', id)",
+        "MD5(id::text)::uuid",
+        "id::text::bytea",
+    ];
+    let platform = Platform::start(1, 2);
+    platform
+        .run("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1), (2, 1);");
+    let grouped = KEYS.map(|key| format!("SELECT {key} AS k, SUM(v) AS v FROM t GROUP BY 1"));
+    let queries = Vec::from_iter(grouped.into_iter().chain(["SELECT v FROM t".to_owned()]));
+    for (index, query) in queries.iter().enumerate() {
+        platform.run(&format!("CREATE MATERIALIZED VIEW v{index} AS {query};"));
+    }
+    platform.run("FLUSH;");
+    // A row that is not replaced would stay in the sum.
+    let parts = (0..queries.len()).map(|index| format!("SELECT v FROM v{index} WHERE v < 10"));
+    let union = Vec::from_iter(parts).join(" UNION ALL ");
+    let statement = format!(
+        "SUBSCRIBE (SELECT SUM(v)::int / {0} AS s, SUM(v) % {0} AS r FROM ({union}) u) LIMIT 2;",
+        queries.len()
+    );
+    for (server, change, expected) in
+        [(0, "(1, 2)", ["2,0", "3,0"]), (1, "(1, 10)", ["3,0", "1,0"])]
+    {
+        let changes = std::thread::scope(|scope| {
+            let server = &platform.servers[server];
+            let subscription = scope.spawn(|| server.run(&statement).expect("the rows"));
+            until_true("the subscription runs", || {
+                server.run("SHOW QUERIES;").is_ok_and(|all| all.contains("SUBSCRIBE"))
+            });
+            platform.run(&format!("INSERT INTO t VALUES {change};"));
+            subscription.join().expect("no panic")
+        });
+        let rows =
+            Vec::from_iter(changes.lines().skip(1).map(|line| line.get(..3).unwrap_or(line)));
+        assert_eq!(rows, expected, "{changes}");
     }
 }
 

@@ -10,6 +10,7 @@ use futures_util::FutureExt as _;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::wire::Uuid;
 use ottla_client::{Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
+use ottla_sql::cuts::Offsets;
 use ottla_sql::engine::InputTopic;
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 use ottla_streams::StreamsConfig;
@@ -119,6 +120,15 @@ impl Inputs {
         let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
         self.counts.insert(Arc::from(topic.name.as_str()), count);
         Ok(starts)
+    }
+
+    /// Skips a topic's records before these offsets.
+    pub fn skip_to(&mut self, topic: &str, offsets: &Offsets) -> Result<(), Error> {
+        let topic_id = self.topic_ids.get(topic).copied().unwrap_or_default();
+        let mut partitions = self.partitions.keys().filter(|key| *key.topic == *topic);
+        partitions.try_for_each(|key| {
+            self.consumer.seek_in_topic(key, topic_id, offsets.get(key.partition))
+        })
     }
 
     async fn assign(&mut self) -> Result<(), Error> {

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::select::push::Inputs;
 use crate::server::Server;
-use crate::views::ReadPoints;
+use crate::views::{ReadPoint, ReadPoints, offsets};
 
 /// A state that no record has come closer to for this long may no longer exist.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,6 +54,16 @@ impl Gate {
         }
     }
 
+    /// Lets no state precede the one from which the subscription has loaded rows.
+    pub fn start_at(&mut self, point: &ReadPoint, is_loaded: impl Fn(&str) -> bool) {
+        let ends = point.all_ends();
+        self.passed = offsets::from_frontier(&ends);
+        self.passed.retain(|partition, _| is_loaded(&partition.topic));
+        self.target = Some(ends);
+        self.span = point.span();
+        self.needs_target = false;
+    }
+
     /// Returns the time nearest to `now` at which the query's conditions agree with those of its views.
     pub fn clock(&self, now: i64) -> i64 {
         now.clamp(self.span.start, self.span.end - 1)
@@ -84,8 +94,8 @@ impl Gate {
         }
         let is_stalled = self.progress_at.elapsed() >= STALL_TIMEOUT;
         if (self.needs_target || is_stalled)
-            // The first rows do not wait for a paused view, but their changes do.
-            && let Some(point) = points.common().or_else(|| self.target.is_none().then(|| points.latest())?)
+            && let Some(point) =
+                if self.target.is_some() { points.common() } else { points.first() }
             && let ends = point.all_ends()
             && self.passed.iter().all(|(key, end)| limit(&ends, key) >= *end)
         {

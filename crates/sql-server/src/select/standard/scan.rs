@@ -1,7 +1,7 @@
 //! Reads a one-time query's input: the committed records of each topic, from the beginning to the
 //! last stable offsets at the query's start. `isolation.level` can include uncommitted records, and
 //! the query's conditions can narrow the offsets. Views, and the topics that they depend on, end at
-//! the offsets on which the views agree. A view that this server runs is read from its state.
+//! the offsets on which the views agree. A view is read from its state if a server has that.
 //!
 //! Topics are read one at a time, tables first and the largest stream last, so that a join need not
 //! store its largest input. A partition ends when the consumer's position reaches the end offset,
@@ -20,13 +20,14 @@ use std::time::Duration;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Admin, Consumer, ConsumerConfig, TopicPartition};
 use ottla_sql::engine::InputTopic;
-use ottla_sql::executor::{ScanRange, ViewRows};
+use ottla_sql::executor::ScanRange;
 use ottla_sql::json::Json;
 use ottla_streams::task::InputRecord;
 use ottla_streams::{StreamsConfig, to_input_record};
 use tokio::time::Instant;
 
 use super::Stop;
+use super::state::{StateReader, ViewStates};
 use crate::error::ApiError;
 use crate::json::{number, object, text};
 use crate::select::views::AwaitedViews;
@@ -54,7 +55,7 @@ pub(crate) struct ScanProgress {
 /// What a query reads next.
 pub(super) enum Part {
     /// The rows of the view that has this topic.
-    Stored(String, ViewRows),
+    Stored(String, StateReader),
     /// The records that [`Scan::poll`] returns for these topics.
     Topics(Vec<String>),
 }
@@ -65,6 +66,9 @@ pub(super) struct Scan {
     views: AwaitedViews,
     points: ReadPoints,
     point: ReadPoint,
+    states: ViewStates,
+    /// The rows of `point`, for the topics that have not been read.
+    readers: BTreeMap<String, StateReader>,
     current: Vec<Topic>,
     /// How often the ends of the current topics have moved.
     extensions: u32,
@@ -101,11 +105,11 @@ struct Unread {
 }
 
 impl Scan {
-    /// Fixes the offsets that the scan reads. The state of a view can replace a `loadable` topic.
+    /// Fixes the offsets that the scan reads.
     pub async fn open(
         server: &Server,
         inputs: &[InputTopic],
-        loadable: &[&str],
+        states: ViewStates,
         ranges: BTreeMap<String, ScanRange>,
         config: &StreamsConfig,
         views: &AwaitedViews,
@@ -120,7 +124,8 @@ impl Scan {
             ..config
         })?;
         let point = views.read_point(&points, Offsets::new()).await?;
-        let is_stored = |name: &str| loadable.contains(&name) && point.rows(name).is_some();
+        let readers = states.open(&point).await;
+        let is_stored = |name: &str| readers.contains_key(name);
         let mut partitions = Vec::new();
         for InputTopic { name, .. } in inputs.iter().filter(|input| !is_stored(&input.name)) {
             let found = partitions_of(consumer.cluster(), name).await?;
@@ -160,6 +165,8 @@ impl Scan {
             views: views.clone(),
             points,
             point,
+            states,
+            readers,
             current: Vec::new(),
             extensions: 0,
             remaining,
@@ -181,11 +188,9 @@ impl Scan {
         self.current = topics;
         self.extensions = 0;
         if let [Topic { name, is_stored: true, .. }] = &self.current[..] {
-            let rows = self
-                .point
-                .rows(name)
-                .ok_or_else(|| incomplete("A view has moved to another server"))?;
-            return Ok(Some(Part::Stored(name.clone(), rows.clone())));
+            let reader = self.readers.remove(name);
+            let reader = reader.ok_or_else(|| incomplete("A view has moved to another server"))?;
+            return Ok(Some(Part::Stored(name.clone(), reader)));
         }
         self.resume().map_err(|error| error.to_string())?;
         Ok(Some(Part::Topics(self.current.iter().map(|topic| topic.name.clone()).collect())))
@@ -287,6 +292,7 @@ impl Scan {
         }
         if self.point.frontier().contains_key(&self.current[0].name[..]) {
             self.point = self.views.read_point(&self.points, horizons.clone()).await?;
+            self.readers = self.states.open(&self.point).await;
             let topics = self.current.iter_mut().chain(self.remaining.iter_mut().flatten());
             let ends = |topic: &str| self.point.frontier().get(topic);
             set_ends(&self.admin, topics, ends).await.map_err(ApiError::from)?;

@@ -17,6 +17,7 @@
 
 mod cursor;
 mod intervals;
+mod request;
 mod selection;
 mod writer;
 
@@ -25,6 +26,7 @@ use bytes::Bytes;
 use crate::batch::write_ordered;
 use crate::datum::Datum;
 pub use cursor::RowCursor;
+pub use request::RowRequest;
 pub(crate) use selection::Ordering;
 pub use selection::Selection;
 pub(super) use writer::{IndexWriter, Progress};

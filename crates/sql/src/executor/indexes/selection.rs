@@ -107,6 +107,17 @@ impl Selection {
     }
 }
 
+impl Access {
+    pub fn of_ranges(ordering: Ordering, ranges: Vec<Range<Vec<u8>>>) -> Self {
+        Self { ordering, equalities: 0, has_range: true, runs: vec![ranges], top: None }
+    }
+
+    /// Returns true if a condition excludes any rows.
+    pub fn is_restricted(&self) -> bool {
+        self.equalities > 0 || self.has_range
+    }
+}
+
 impl<'p> Demand<'p> {
     /// Follows a scan's rows through the filters and projections that are their only readers.
     fn new(plan: &'p Plan, mut id: NodeId, view: &'p Source) -> Self {

@@ -20,27 +20,34 @@ use bytes::BufMut;
 use ottla_streams_core::Result;
 
 use super::changes::Output;
-use crate::batch::{Batch, ROWS_MAX, ValueRef};
+use crate::batch::{Batch, ROWS_MAX, ValueRef, evaluate};
 use crate::executor::entries::{Entries, overwrite, read_integers};
 use crate::executor::failure::{Failure, RowId};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
+use crate::expression::TypedExpr;
 use crate::standard::plan::{Node, QueryMode};
 
 /// How long after a deletion was read an older row may still be produced to another partition.
 const DELETION_RETENTION_MS: i64 = 60 * 60 * 1000;
+/// The origin of rows that each replace their key's earlier row, whatever their partitions and times are.
+pub(crate) const IN_ORDER: u32 = u32::MAX;
 
 /// Returns the operator for a table scan. The input's origins are the rows' source partitions.
 ///
 /// Every change is emitted at once, and a key's times never decrease while it has a row or a
 /// remembered deletion. A one-time query gets only the final rows.
-pub(crate) fn latest(node: &Node, mode: QueryMode) -> OperatorFactory {
+///
+/// `filter` is a condition that the only reader applies. Of the rows that arrive [`IN_ORDER`], the
+/// operator keeps only those that may pass it.
+pub(crate) fn latest(node: &Node, mode: QueryMode, filter: Option<TypedExpr>) -> OperatorFactory {
     let columns = node.columns.clone();
     let key = node.key.clone().expect("a table scan includes the table's key");
     Arc::new(move || {
         Box::new(Latest {
             key: key.clone(),
+            filter: filter.clone(),
             emits_changes: mode != QueryMode::OneTime,
             rows: Entries::new(0),
             deletions: SortedMaps::new(1),
@@ -53,6 +60,7 @@ pub(crate) fn latest(node: &Node, mode: QueryMode) -> OperatorFactory {
 
 struct Latest {
     key: Vec<usize>,
+    filter: Option<TypedExpr>,
     emits_changes: bool,
     rows: Entries<Vec<u8>>,
     deletions: SortedMaps,
@@ -63,6 +71,22 @@ struct Latest {
 }
 
 impl Latest {
+    /// Turns the rows that the reader is certain to drop into deletions.
+    fn delete_unneeded(&self, batch: &mut Batch, fails_rows: bool) {
+        let mut has_failed = vec![false; batch.len()];
+        let Some(filter) = &self.filter else { return };
+        let Some(passes) = evaluate(filter, batch, &mut |row, _| has_failed[row] = true) else {
+            return;
+        };
+        let causes = batch.columns.last().filter(|_| fails_rows);
+        for (row, weight) in batch.weights.iter_mut().enumerate() {
+            if !passes.is_true(row) && !has_failed[row] && causes.is_none_or(|one| one.is_null(row))
+            {
+                *weight = -1;
+            }
+        }
+    }
+
     /// Lists the new deletions, and forgets old ones. Returns true if more of them may be due.
     fn expire_deletions(&mut self, input: Progress, state: &mut dyn State) -> Result<bool> {
         for (key, value) in std::mem::take(&mut self.new_deletions) {
@@ -88,8 +112,17 @@ impl Latest {
 }
 
 impl Operator for Latest {
-    fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+    fn process(
+        &mut self,
+        _input: usize,
+        mut batch: Batch,
+        context: &mut dyn Context,
+    ) -> Result<()> {
         self.has_deferred = !self.emits_changes;
+        let is_in_order = batch.origins.first() == Some(&IN_ORDER);
+        if is_in_order {
+            self.delete_unneeded(&mut batch, context.fails_rows());
+        }
         let mut key = Vec::new();
         let mut value = Vec::new();
         for row in 0..batch.len() {
@@ -120,6 +153,8 @@ impl Operator for Latest {
                     self.output.rows.push_columns(&batch, row);
                     self.output.rows.end_row(1, time);
                 }
+            } else if is_in_order {
+                value.clear();
             } else if self.emits_changes {
                 self.new_deletions.push((key.clone(), value.clone()));
             }
@@ -213,8 +248,8 @@ mod tests {
         for seed in seeds(10) {
             let _guard = SeedGuard(seed);
             let rng = SimRng::new(seed);
-            let mut continuous = Driver::new(latest(&table(2), QueryMode::Persistent));
-            let mut one_time = Driver::new(latest(&table(2), QueryMode::OneTime));
+            let mut continuous = Driver::new(latest(&table(2), QueryMode::Persistent, None));
+            let mut one_time = Driver::new(latest(&table(2), QueryMode::OneTime, None));
             let mut rows = Multiset::new();
             for _ in 0..300 {
                 let key = rng.between(0, 10);
@@ -242,7 +277,7 @@ mod tests {
 
     #[test]
     fn offsets_decide_within_a_partition_and_times_between_partitions() {
-        let mut driver = Driver::new(latest(&table(2), QueryMode::Persistent));
+        let mut driver = Driver::new(latest(&table(2), QueryMode::Persistent, None));
         let mut send = |partition, value: i64, time| {
             let batch = Batch {
                 origins: vec![partition],

@@ -27,7 +27,7 @@ pub(super) struct Marker {
     /// The last mark of these tasks, and when it was written.
     last: Option<(Arc<Mark>, i64)>,
     /// The rows of recent marks, and their times, oldest first.
-    rows: VecDeque<(Arc<Mark>, ViewRows, i64)>,
+    rows: VecDeque<(ViewRows, i64)>,
     /// Whether the last mark has not arrived yet.
     pub is_waiting: bool,
 }
@@ -111,14 +111,14 @@ impl Marker {
             topic_ids,
             status,
         });
-        while self.rows.get(1).is_some_and(|(.., time)| *time < now - ROWS_RETENTION_MS) {
+        while self.rows.get(1).is_some_and(|(_, time)| *time < now - ROWS_RETENTION_MS) {
             self.rows.pop_front();
         }
         if let Some(parts) =
             parts.filter(|parts| !parts.is_empty() && status == MarkStatus::Published)
         {
-            let rows = ViewRows::new(parts, Arc::clone(&self.keys));
-            self.rows.push_back((Arc::clone(&mark), rows, now));
+            let rows = ViewRows::new(Arc::clone(&mark), parts, Arc::clone(&self.keys));
+            self.rows.push_back((rows, now));
         }
         self.send(mark, now);
     }
@@ -151,6 +151,6 @@ impl Marker {
 
     /// Returns the rows of the newest mark that matches.
     pub fn rows_where(&self, matches: impl Fn(&Mark) -> bool) -> Option<ViewRows> {
-        self.rows.iter().rev().find(|(mark, ..)| matches(mark)).map(|(_, rows, _)| rows.clone())
+        self.rows.iter().rev().map(|(rows, _)| rows).find(|rows| matches(&rows.mark)).cloned()
     }
 }
