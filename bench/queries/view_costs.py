@@ -8,6 +8,7 @@ import re
 import statistics
 import subprocess
 import time
+import urllib.request
 from pathlib import Path
 
 from compare import PARTITIONS, Ottla, start_ottla
@@ -24,6 +25,7 @@ IDLE_VIEWS = 50
 IDLE_SECONDS = 30
 # These orders have 250 MB, which is 25 times the default cache.
 STORED_ORDERS = 1_000_000
+SCANNED_ROWS = 10_000_000
 
 
 def create_chain(ottla: Ottla) -> None:
@@ -117,8 +119,42 @@ def matches(ottla: Ottla) -> str:
     return f"one change took {seconds:.1f} s; the view is {view[2]}, with {ottla.execute('SELECT region, COUNT(*) FROM notes GROUP BY 1')}"
 
 
+def add_customers(ottla: Ottla, numbers: range) -> None:
+    lines = "".join(f'c{number}|{{"region": "r{number}"}}\n' for number in numbers)
+    subprocess.run(["kcat", "-P", "-b", ottla.broker, "-t", "customers", "-K", "|"], input=lines, text=True, check=True)
+
+
+def index(ottla: Ottla) -> str:
+    ottla.execute("CREATE MATERIALIZED VIEW copied AS SELECT id, region FROM customers; CREATE INDEX ON copied (region)")
+    medians = []
+    for numbers in range(10_000), range(10_000, 1_000_000):
+        add_customers(ottla, numbers)
+        ottla.execute("FLUSH")
+        times = []
+        for number in range(0, numbers.stop, numbers.stop // 500):
+            request = json.dumps({"sql": f"SELECT id FROM copied WHERE region = 'r{number}';"}).encode()
+            start = time.monotonic()
+            with urllib.request.urlopen(f"{ottla.url}/query-stream", request) as response:
+                assert f'["c{number}"]' in response.read().decode()
+            times.append((time.monotonic() - start) * 1000)
+        medians.append(f"{statistics.median(times):.2f} ms in {numbers.stop:,} rows")
+    return ", ".join(medians)
+
+
+def scan(ottla: Ottla) -> str:
+    ottla.execute("CREATE MATERIALIZED VIEW copied AS SELECT id, region FROM customers")
+    for first in range(0, SCANNED_ROWS, 1_000_000):
+        add_customers(ottla, range(first, first + 1_000_000))
+    ottla.execute("FLUSH")
+    start = time.monotonic()
+    rows = ottla.execute("SELECT COUNT(*), MAX(region) FROM copied")
+    seconds = time.monotonic() - start
+    assert rows == [[str(SCANNED_ROWS + 1), f"r{SCANNED_ROWS - 1}"]], rows
+    return f"{seconds:.1f} s, and the node has {anonymous_megabytes(ottla):.0f} MB"
+
+
 def main() -> None:
-    cases = {"latency": latency, "own-write": own_write, "idle": idle, "memory": memory, "matches": matches}
+    cases = {"latency": latency, "own-write": own_write, "idle": idle, "memory": memory, "matches": matches, "index": index, "scan": scan}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.abspath)
     parser.add_argument("--case", choices=cases)

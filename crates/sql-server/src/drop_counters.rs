@@ -20,6 +20,8 @@ const ENTRY_INTERVAL_MS: u64 = 1000;
 #[derive(Clone, Default)]
 pub(crate) struct DropCounters {
     drops: Arc<Mutex<BTreeMap<String, QueryDrops>>>,
+    /// Signals that a view has dropped rows.
+    pub changes: watch::Sender<()>,
     /// For each view's query, the first error that has made it incomplete.
     pub omissions: watch::Sender<BTreeMap<String, String>>,
 }
@@ -57,6 +59,9 @@ impl DropCounters {
         let counter = drops.entry(dropped.reason).or_default();
         counter.rows = counter.rows.saturating_add(dropped.count);
         counter.last_drop_ms = now_ms;
+        if query.starts_with(VIEW_QUERY_PREFIX) {
+            self.changes.send_replace(());
+        }
         let is_logged = counter.log_entries < UNLIMITED_ENTRIES
             || now_ms.abs_diff(counter.last_entry_ms) >= ENTRY_INTERVAL_MS;
         if is_logged {

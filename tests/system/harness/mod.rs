@@ -1,5 +1,6 @@
 //! Clients, clusters and load generators for the system tests, on top of the `harness` crate.
 
+pub mod apache_kafka;
 pub mod client;
 pub mod cluster;
 pub mod differences;

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::{SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Command;
 
-use harness::launch::{CONFIG_FILE, LOG_FILE, prepare_kafka, single_node_kafka_settings};
 use ottla_client::admin::{
     Acl, AclFilter, AclOperation, AclPermission, CreateTopicsOptions, NewTopic, PatternType,
     ResourceType,
@@ -17,7 +15,7 @@ use tokio::runtime::Runtime;
 
 use super::interfaces::{Endpoints, Interface, Response};
 use crate::console::browser::PASSWORD;
-use crate::harness::address::free_port;
+use crate::harness::apache_kafka;
 use crate::harness::child::ChildProcess;
 use crate::harness::node::{Node, Setup, program};
 use crate::harness::process::Process;
@@ -122,27 +120,12 @@ fn start_closing_worker() -> SocketAddr {
 }
 
 fn start_kafka(directory: &Path) -> (ChildProcess, String) {
-    let cache = harness::cache_directory().expect("a cache");
-    let clients = harness::Clients { root: harness::root().to_owned(), cache };
-    let classpath = clients.jars().expect("Apache Kafka's jars");
-    let port = free_port();
-    let settings = single_node_kafka_settings(directory, port, free_port())
-        .replace("PLAINTEXT://", "SASL_PLAINTEXT://")
-        .replace("PLAINTEXT:PLAINTEXT", "SASL_PLAINTEXT:SASL_PLAINTEXT");
-    let settings =
-        format!("{settings}inter.broker.listener.name=SASL_PLAINTEXT\n{}", broker_settings());
-    fs::write(directory.join(CONFIG_FILE), settings).expect("written");
-    let java = || {
-        let mut java = Command::new("java");
-        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &classpath]);
-        java
-    };
-    let mut command = prepare_kafka(java, directory).expect("a formatted directory");
-    let mut kafka =
-        ChildProcess::spawn_logged(&mut command, &directory.join(LOG_FILE)).expect("java starts");
-    let bootstrap = format!("127.0.0.1:{port}");
-    kafka.wait_for_listener(&bootstrap).expect("Apache Kafka starts");
-    (kafka, bootstrap)
+    apache_kafka::start(directory, |settings| {
+        let settings = settings
+            .replace("PLAINTEXT://", "SASL_PLAINTEXT://")
+            .replace("PLAINTEXT:PLAINTEXT", "SASL_PLAINTEXT:SASL_PLAINTEXT");
+        format!("{settings}inter.broker.listener.name=SASL_PLAINTEXT\n{}", broker_settings())
+    })
 }
 
 fn start_console(directory: &Path, bootstrap: &str, endpoints: Endpoints) -> Process {

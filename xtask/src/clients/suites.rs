@@ -139,6 +139,12 @@ fn system_tests() -> Vec<TestSuite> {
             .env(ROUNDS, 200),
         TestSuite::tests("views", 20.0, "--test system sql_queries::views::generated")
             .env(ROUNDS, 200),
+        TestSuite::tests(
+            "views-on-kafka",
+            4.0,
+            "--test system sql_queries::views::generated -- --ignored",
+        )
+        .env(ROUNDS, 30),
         TestSuite::tests("standard-sql", 20.0, "--test system sql_queries::standard::")
             .env(ROUNDS, 300),
         TestSuite::tests(

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ottla_sql::dropped_rows::DropReason;
 use ottla_sql::json::Json;
 
 use super::queries::ListedQuery;
@@ -40,13 +39,6 @@ impl DropTotals {
             }
         }
         totals
-    }
-
-    /// Returns the number of rows that were dropped for any reason other than these.
-    pub fn rows_except(&self, reasons: &[DropReason]) -> i64 {
-        let is_excepted = |name: &str| reasons.iter().any(|reason| reason.name() == name);
-        let skipped = self.0.iter().filter(|(reason, _)| !is_excepted(reason));
-        skipped.map(|(_, total)| total.rows).fold(0, i64::saturating_add)
     }
 
     /// Returns a line of the form `Name: value` for each reason.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_sql::catalog::{PlainView, Source};
-use ottla_sql::dropped_rows::DropReason;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Query, Statement};
@@ -14,7 +13,6 @@ use ottla_sql::row_error::OnError;
 use ottla_sql::rules::Language;
 use ottla_sql::undeclared::TopicName;
 
-use super::dropped_rows::DropTotals;
 use super::queries::{self, ListedQuery};
 use super::statistics::TaskFigures;
 use super::{Session, list};
@@ -125,12 +123,7 @@ async fn figures(
         None => (status, cause),
     };
     let on_error = view.on_error(server);
-    // The failure topic has the counts for these reasons, also from before a restart.
-    let mut excepted = vec![DropReason::Late];
-    if query.monitor.failure_topic.is_some() {
-        excepted.extend([DropReason::Unreadable, DropReason::Failed]);
-    }
-    let skipped_rows = DropTotals::new(server, &query.id, remote).rows_except(&excepted)
+    let skipped_rows = view.skipped_rows(server)
         + failures.count.filter(|_| on_error == OnError::Skip).unwrap_or(0);
     let tasks = TaskFigures::new(server, &view.query, Some(remote));
     let sum = |name| number(tasks.as_ref().map_or(0, |tasks| tasks.sum(name)));

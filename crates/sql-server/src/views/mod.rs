@@ -12,6 +12,7 @@ pub(crate) mod offsets;
 mod progress;
 mod read_point;
 mod retention;
+mod skipped;
 mod tombstones;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -38,6 +39,7 @@ pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
 pub(crate) use read_point::{ReadPoint, ReadPoints};
 pub(crate) use retention::lost_records;
+use skipped::SkippedRows;
 use tombstones::TombstoneWatch;
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -70,6 +72,7 @@ pub(crate) struct ViewState {
     /// Locked while the gaps are loaded, so that no caller gets an outdated answer.
     gaps_loaded_at: tokio::sync::Mutex<Option<Instant>>,
     failures: tokio::sync::Mutex<FailureCounts>,
+    skipped: SkippedRows,
 }
 
 /// A materialized view with its query.
@@ -134,6 +137,7 @@ impl RunningView {
     async fn load_notes(&self, server: &Server) -> Result<(), Error> {
         let state = &self.query.view;
         let stored = StoredProgress::read(server, self, i64::MAX).await?;
+        *state.skipped.stored.lock() = stored.skipped;
         if let Some(reason) = stored.omission {
             *state.omission.lock() = Some(reason);
         }
@@ -241,6 +245,7 @@ async fn follow(server: &Server, view: &RunningView) {
     let state = &view.query.view;
     let stored = with_retries(view, || StoredProgress::read(server, view, i64::MAX)).await;
     *state.omission.lock() = stored.omission.clone();
+    state.skipped.stored.lock().clone_from(&stored.skipped);
     let has_caught_up = stored.has_caught_up;
     state.catch_up.send_replace(if has_caught_up {
         CatchUp::Done
@@ -278,7 +283,8 @@ async fn follow(server: &Server, view: &RunningView) {
             state.resumed_without_progress.notified().await;
             store_omission(server, view, failover::INCONSISTENT).await;
         },
-        store_first_error(server, view)
+        store_first_error(server, view),
+        skipped::store_changes(server, view)
     );
 }
 

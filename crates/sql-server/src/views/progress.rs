@@ -1,7 +1,8 @@
 //! Reads a view's progress topic, and adds the server's notes to it.
 //!
 //! Kafka Streams ignores the keys of the notes. The value of `view caught-up` is `1`, that of
-//! `view omission` is the reason as text, and that of `view topic` is the ID of the view's topic.
+//! `view omission` is the reason as text, and that of `view topic` is the ID of the view's topic. That of
+//! `view skipped RUN` is a decimal count of rows.
 //!
 //! The first server to find that a view has caught up, or may have missed tombstones, writes a
 //! note. The conclusion then survives a restart, even if the view is paused.
@@ -20,12 +21,15 @@ use crate::server::Server;
 const CAUGHT_UP_KEY: &str = "view caught-up";
 pub(crate) const OMISSION_KEY: &str = "view omission";
 const TOPIC_KEY: &str = "view topic";
+const SKIPPED_PREFIX: &str = "view skipped ";
 const POLL_TIMEOUT: Duration = Duration::from_millis(10);
 
 pub(super) enum Note<'a> {
     CaughtUp,
     Omission(&'a str),
     TopicId(&'a str),
+    /// A run of the view's query, and the number of rows that it has skipped.
+    Skipped(&'a str, i64),
 }
 
 #[derive(Default)]
@@ -33,6 +37,7 @@ pub(super) struct StoredProgress {
     pub has_caught_up: bool,
     pub omission: Option<String>,
     pub topic_id: Option<String>,
+    pub skipped: BTreeMap<String, i64>,
     /// The ID and the start offsets that each source topic had when the view first found it.
     pub first_starts: BTreeMap<String, (Uuid, Vec<i64>)>,
     /// Each partition's commits that compaction has left, in order.
@@ -85,6 +90,11 @@ impl StoredProgress {
         if key == TOPIC_KEY.as_bytes() {
             self.topic_id = Some(String::from_utf8_lossy(value).into_owned());
         }
+        if let Some(run) = key.strip_prefix(SKIPPED_PREFIX.as_bytes())
+            && let Ok(rows) = String::from_utf8_lossy(value).parse()
+        {
+            self.skipped.insert(String::from_utf8_lossy(run).into_owned(), rows);
+        }
         match ProgressEntry::decode(key, value) {
             Some(ProgressEntry::Source(topic, start)) => {
                 self.first_starts
@@ -110,15 +120,16 @@ pub(super) async fn store(
     note: Note<'_>,
 ) -> Result<(), Error> {
     let (key, value) = match note {
-        Note::CaughtUp => (CAUGHT_UP_KEY, "1"),
-        Note::Omission(reason) => (OMISSION_KEY, reason),
-        Note::TopicId(id) => (TOPIC_KEY, id),
+        Note::CaughtUp => (CAUGHT_UP_KEY.to_owned(), "1".to_owned()),
+        Note::Omission(reason) => (OMISSION_KEY.to_owned(), reason.to_owned()),
+        Note::TopicId(id) => (TOPIC_KEY.to_owned(), id.to_owned()),
+        Note::Skipped(run, rows) => (format!("{SKIPPED_PREFIX}{run}"), rows.to_string()),
     };
     view.query.wait_until_started().await;
     let name = progress_topic(view.query.query.config.application_id());
     if offsets::partitions(&server.admin, &[&name]).await?.is_empty() {
         return Ok(());
     }
-    let record = ProducerRecord::new(name, value.to_owned()).with_key(key).with_partition(0);
+    let record = ProducerRecord::new(name, value).with_key(key).with_partition(0);
     server.producer.send(record).await?.await.map(drop)
 }

@@ -20,18 +20,42 @@ use crate::sql_queries::states::Logs;
 
 const DEFAULT_SEEDS: u64 = 4;
 const GROUP_PIPELINES: usize = 10;
-const BROKERS: i32 = 4;
+const BROKERS: usize = 4;
 /// The input is produced in this many parts. The first one is the backlog.
 const STEPS: usize = 6;
 
 #[test]
 fn pipelines_of_views_equal_sqlite_after_faults() {
+    for_each_group(|group| run_group(Platform::start(BROKERS, 2), group, freeze_broker));
+}
+
+#[test]
+#[ignore = "needs a JDK and Maven"]
+fn pipelines_of_views_equal_sqlite_on_apache_kafka() {
+    for_each_group(|group| run_group(Platform::on_apache_kafka(), group, |_, _, _| {}));
+}
+
+fn for_each_group(run: impl Fn(&[(Pipeline, Vec<Message>)])) {
     let pipelines: Vec<_> = seeds(DEFAULT_SEEDS).map(generate).collect();
     for group in pipelines.chunks(GROUP_PIPELINES) {
         println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].0.seed, group.len());
-        run_group(group);
+        run(group);
     }
     println!("{} pipelines passed", pipelines.len());
+}
+
+/// Freezes a replica of the topic until it has left the ISR.
+fn freeze_broker(platform: &Platform, topic: &str, rng: &SimRng) {
+    // The other brokers must be able to report on the frozen one.
+    let partition = platform.cluster.partition_known_to(1, topic, 0).expect("the topic exists");
+    let others: Vec<_> = partition.replica_nodes.into_iter().filter(|id| *id != 1).collect();
+    let frozen = others[rng.below(others.len() as u64) as usize];
+    platform.cluster.signal(frozen, Signal::STOP);
+    until_true("the frozen broker has left the ISR", || {
+        let partition = platform.cluster.partition_known_to(1, topic, 0);
+        partition.is_some_and(|partition| !partition.isr_nodes.contains(&frozen))
+    });
+    platform.cluster.signal(frozen, Signal::CONT);
 }
 
 fn generate(seed: u64) -> (Pipeline, Vec<Message>) {
@@ -45,9 +69,12 @@ fn generate(seed: u64) -> (Pipeline, Vec<Message>) {
     (pipeline, input)
 }
 
-fn run_group(group: &[(Pipeline, Vec<Message>)]) {
+fn run_group<Brokers>(
+    mut platform: Platform<Brokers>,
+    group: &[(Pipeline, Vec<Message>)],
+    disturb: impl FnOnce(&Platform<Brokers>, &str, &SimRng),
+) {
     let rng = SimRng::new(group[0].0.seed);
-    let mut platform = Platform::start(BROKERS as usize, 2);
     let part = |step: usize| {
         let parts = group.iter().map(move |(_, input)| {
             &input[input.len() * step / STEPS..input.len() * (step + 1) / STEPS]
@@ -56,7 +83,7 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
     };
     // Compaction soon removes records of the tables.
     let mut source_logs = Logs::new();
-    let mut produce = |platform: &Platform, step: usize| {
+    let mut produce = |platform: &Platform<Brokers>, step: usize| {
         for (offset, message) in
             platform.produce(part(step).map(record)).into_iter().zip(part(step))
         {
@@ -76,17 +103,7 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
     produce(&platform, 1);
     let mut reads = read_views(&platform, group, &rng);
 
-    // The other brokers must be able to report on the frozen one.
-    let topic = &group[0].0.sources[0].name;
-    let partition = platform.cluster.partition_known_to(1, topic, 0).expect("the topic exists");
-    let others: Vec<_> = partition.replica_nodes.into_iter().filter(|id| *id != 1).collect();
-    let frozen = others[rng.below(others.len() as u64) as usize];
-    platform.cluster.signal(frozen, Signal::STOP);
-    until_true("the frozen broker has left the ISR", || {
-        let partition = platform.cluster.partition_known_to(1, topic, 0);
-        partition.is_some_and(|partition| !partition.isr_nodes.contains(&frozen))
-    });
-    platform.cluster.signal(frozen, Signal::CONT);
+    disturb(&platform, &group[0].0.sources[0].name, &rng);
     produce(&platform, 2);
     reads.extend(read_views(&platform, group, &rng));
     let mut views = group[0].0.views.iter().filter(|view| view.is_materialized);
@@ -136,8 +153,8 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
 }
 
 /// Reads each materialized view once, on any server.
-fn read_views(
-    platform: &Platform,
+fn read_views<Brokers>(
+    platform: &Platform<Brokers>,
     group: &[(Pipeline, Vec<Message>)],
     rng: &SimRng,
 ) -> Vec<(String, Vec<Row>)> {

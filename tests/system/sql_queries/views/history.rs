@@ -14,7 +14,7 @@ use crate::sql_queries::states::{Logs, StateChecker};
 pub const CUTS_TOPIC: &str = "_confluent-ksql-default__cuts";
 
 /// Returns the marks of all views.
-pub fn marks(platform: &Platform) -> Vec<Arc<Mark>> {
+pub fn marks<Brokers>(platform: &Platform<Brokers>) -> Vec<Arc<Mark>> {
     let decode =
         |record: ConsumerRecord| match CutRecord::decode(&record.key?, record.value.as_deref())? {
             CutRecord::Mark(mark) => Some(mark),
@@ -24,8 +24,8 @@ pub fn marks(platform: &Platform) -> Vec<Arc<Mark>> {
 }
 
 /// `reads` has the name of a view and its rows for each query that has returned.
-pub fn check(
-    platform: &Platform,
+pub fn check<Brokers>(
+    platform: &Platform<Brokers>,
     pipeline: &Pipeline,
     input: &[Message],
     source_logs: &Logs,
@@ -58,7 +58,7 @@ pub fn check(
 }
 
 /// Returns the input offsets of each of a view's transactions.
-fn commits(platform: &Platform, application_id: &str) -> Vec<Frontier> {
+fn commits<Brokers>(platform: &Platform<Brokers>, application_id: &str) -> Vec<Frontier> {
     let records = platform.consume(&[&progress_topic(application_id)]);
     let decode = |record: &ConsumerRecord| match ProgressEntry::decode(
         record.key.as_ref()?,

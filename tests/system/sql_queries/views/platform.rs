@@ -11,19 +11,24 @@ use ottla_client::{
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
+use crate::harness::apache_kafka;
+use crate::harness::child::ChildProcess;
 use crate::harness::cluster::{Cluster, Voters};
+use crate::harness::node::Setup;
 use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry};
 use crate::sql_queries::postgres::POSTGRES_PORT;
 use crate::sql_queries::server::SQL_PORT;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
+const LOG_SETTINGS: &str = "log.retention.ms=-1\nlog.cleaner.backoff.ms=500\n";
 
-pub struct Platform {
+pub struct Platform<Brokers = Cluster> {
     pub servers: Vec<Service>,
     producer: Producer,
     runtime: Runtime,
-    pub cluster: Cluster,
+    bootstrap: String,
+    pub cluster: Brokers,
 }
 
 impl Platform {
@@ -32,27 +37,46 @@ impl Platform {
         let settings = format!(
             "default.replication.factor={replicas}\noffsets.topic.replication.factor={replicas}\n\
              transaction.state.log.replication.factor={replicas}\ntransaction.state.log.min.isr=1\n\
-             log.retention.ms=-1\nlog.cleaner.backoff.ms=500\n"
+             {LOG_SETTINGS}"
         );
         let cluster = Cluster::start(brokers, Voters::Configured, &settings);
         let bootstrap = cluster.bootstrap();
-        let start = |number: u16| {
-            let setup = cluster.setup(1);
-            let address = SocketAddrV4::new(*setup.address().ip(), SQL_PORT + number);
-            let postgres = SocketAddrV4::new(*address.ip(), POSTGRES_PORT + number);
-            let settings = format!(
-                "bootstrap.servers={bootstrap}\nksql.streams.state.dir=state\n\
-                 ottla.sql.postgres.listener={postgres}\n"
-            );
-            let directory = setup.directory().join(format!("sql-{number}"));
-            let mut server = Service::sql(&directory, address, &settings);
-            server.start();
-            server
-        };
-        let servers = (1..=servers).map(start).collect();
+        let servers = start_servers(cluster.setup(1), &bootstrap, servers);
+        Self::new(cluster, bootstrap, servers)
+    }
+}
+
+impl Platform<(ChildProcess, Setup)> {
+    /// Starts two SQL servers beside Apache Kafka.
+    pub fn on_apache_kafka() -> Self {
+        let setup = Setup::new();
+        let (kafka, bootstrap) = apache_kafka::start(setup.directory(), |own| own + LOG_SETTINGS);
+        let servers = start_servers(&setup, &bootstrap, 2);
+        Self::new((kafka, setup), bootstrap, servers)
+    }
+}
+
+fn start_servers(setup: &Setup, bootstrap: &str, count: u16) -> Vec<Service> {
+    let start = |number: u16| {
+        let address = SocketAddrV4::new(*setup.address().ip(), SQL_PORT + number);
+        let postgres = SocketAddrV4::new(*address.ip(), POSTGRES_PORT + number);
+        let settings = format!(
+            "bootstrap.servers={bootstrap}\nksql.streams.state.dir=state\n\
+             ottla.sql.postgres.listener={postgres}\n"
+        );
+        let directory = setup.directory().join(format!("sql-{number}"));
+        let mut server = Service::sql(&directory, address, &settings);
+        server.start();
+        server
+    };
+    (1..=count).map(start).collect()
+}
+
+impl<Brokers> Platform<Brokers> {
+    fn new(cluster: Brokers, bootstrap: String, servers: Vec<Service>) -> Self {
         let runtime = Runtime::new().expect("the runtime starts");
         let producer = runtime.block_on(async { Producer::new(ProducerConfig::new(&bootstrap)) });
-        Self { servers, producer: producer.expect("valid settings"), runtime, cluster }
+        Self { servers, producer: producer.expect("valid settings"), runtime, bootstrap, cluster }
     }
 
     /// Runs statements in the shell, and returns their output as CSV.
@@ -109,7 +133,8 @@ impl Platform {
 
     /// Returns a function that produces a record from any thread.
     pub fn producer(&self) -> impl Fn(ProducerRecord) + Sync {
-        |record| drop(self.produce(std::iter::once(record)))
+        let Self { runtime, producer, .. } = self;
+        |record| drop(runtime.block_on(send(producer, std::iter::once(record))))
     }
 
     /// Returns the committed records that the topics have now.
@@ -118,7 +143,7 @@ impl Platform {
             isolation: IsolationLevel::ReadCommitted,
             offset_reset: OffsetReset::Earliest,
             fetch_wait_max: POLL_TIMEOUT,
-            ..ConsumerConfig::new(&self.cluster.bootstrap(), None)
+            ..ConsumerConfig::new(&self.bootstrap, None)
         };
         let read = async {
             let mut consumer = Consumer::new(config)?;
@@ -150,7 +175,7 @@ impl Platform {
     ) {
         let config = ProducerConfig {
             transactional_id: Some("aborted".to_owned()),
-            ..ProducerConfig::new(&self.cluster.bootstrap())
+            ..ProducerConfig::new(&self.bootstrap)
         };
         self.runtime.block_on(async {
             let producer = Producer::new(config).expect("valid settings");

@@ -192,3 +192,25 @@ fn the_record_key_decides_the_primary_key() {
         assert!(error.contains("differs from the record's key"), "{error}");
     }
 }
+
+#[test]
+fn the_count_of_skipped_records_survives_a_restart() {
+    let mut platform = Platform::start(1, 1);
+    platform.cluster.tool("topics", &["--create", "--topic", "t"]);
+    platform.run(
+        "CREATE TABLE t (id STRING PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='DELIMITED');
+         CREATE MATERIALIZED VIEW copied AS SELECT id, v FROM t;",
+    );
+    for count in 1..=2 {
+        platform.produce_lines("t", 0, ["1".to_owned()].into_iter());
+        platform.run("FLUSH;");
+        until_true("the count is stored", || {
+            let notes = platform
+                .consume(&["_confluent-ksql-default_query_VIEW_COPIED_1-ottla-progress-changelog"]);
+            let keys = notes.iter().filter_map(|note| note.key.as_ref());
+            keys.filter(|key| key.starts_with(b"view skipped")).count() == count
+        });
+        platform.kill_and_restart(0);
+        until_true("the count is shown", || platform.view("COPIED")["skippedRows"] == count);
+    }
+}
