@@ -52,7 +52,7 @@ pub(crate) struct ScanProgress {
     pub total: i64,
 }
 
-/// What a query reads next.
+/// The next part of a query's input.
 pub(super) enum Part {
     /// The rows of the view that has this topic.
     Stored(String, StateReader),

@@ -50,7 +50,7 @@ pub(super) struct Top {
     has_highest_nulls: bool,
 }
 
-/// What a plan does with the rows of a scan.
+/// The filters and the order that a plan applies to the rows of a scan.
 struct Demand<'p> {
     columns: Vec<&'p Column>,
     /// The filters, with the position among the view's values of each column of their input.

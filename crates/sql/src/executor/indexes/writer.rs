@@ -25,7 +25,7 @@ const PORTIONS_PER_COMMIT: usize = 16;
 /// The keys and values of index entries.
 type IndexEntries = BTreeMap<Vec<u8>, [u8; 2]>;
 
-/// What a turn has done for the indexes.
+/// The effect of a turn on the indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::executor) enum Progress {
     Idle,

@@ -27,7 +27,7 @@ const HANDED_BYTES_MAX: usize = 1 << 20;
 const STALL_MS: i64 = 2000;
 const BARRIERS_PER_MS: i64 = 1 << 16;
 
-/// What a view needs to advance in steps.
+/// The settings of a view that advances in steps.
 pub(crate) struct SteppedView {
     pub cuts: Cuts,
     /// The application ID of the view's query.
