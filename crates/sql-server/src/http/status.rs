@@ -149,7 +149,9 @@ pub(super) async fn terminate(
         })
         .collect::<Result<_, _>>()?;
     if !server.queries().is_empty() {
-        statements::run(server, "TERMINATE ALL;", session.clone()).await?;
+        // A view that is being rebuilt is dropped too.
+        let session = Session { is_rebuild_checked: true, ..session.clone() };
+        statements::run(server, "TERMINATE ALL;", session).await?;
     }
     let read_only = TopicFilter::read_only(&server.config.settings)
         .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;

@@ -30,6 +30,8 @@ pub(super) enum ReadError {
     Unreachable(String),
     /// The server responded with an error, for example during a rebalance.
     Failed(String),
+    /// The server cannot plan the query, for example because it calls a function of the session.
+    Rejected(String),
 }
 
 impl From<String> for ReadError {
@@ -41,7 +43,7 @@ impl From<String> for ReadError {
 impl ReadError {
     pub fn into_message(self) -> String {
         match self {
-            Self::Unreachable(message) | Self::Failed(message) => message,
+            Self::Unreachable(message) | Self::Failed(message) | Self::Rejected(message) => message,
         }
     }
 }
@@ -102,7 +104,9 @@ impl ForwardedRows {
                 .ok()
                 .and_then(|error_body| error_body.get("message")?.as_str().map(str::to_owned))
                 .unwrap_or(error_body);
-            return Err(ReadError::Failed(format!("the server {host} responded: {message}")));
+            let kind =
+                if head.status.is_client_error() { ReadError::Rejected } else { ReadError::Failed };
+            return Err(kind(format!("the server {host} responded: {message}")));
         }
         Ok(Self {
             host: host.to_owned(),

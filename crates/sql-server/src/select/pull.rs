@@ -74,8 +74,8 @@ pub(super) async fn run(
     let (rows, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let (started, has_started) = oneshot::channel();
     let mut result = ResultSender::new(rows, started, query.limit.unwrap_or(usize::MAX), warnings);
-    // A server that has forwarded the query learns of the failed rows from the warnings.
-    result.stops_at_failure = query.on_error == Some(OnError::Fail) && !session.skips_forwarding;
+    result.stops_at_failure = query.on_error == Some(OnError::Fail);
+    result.is_forwarded = session.skips_forwarding;
     let pull = PullExecution {
         server: Arc::clone(server),
         running,
@@ -278,6 +278,10 @@ impl PullExecution {
                 progress.deadline.saturating_duration_since(Instant::now())
             };
             let outcome = self.read_remote(&host, &partitions, timeout, result).await;
+            if self.query.source.view.is_some() && matches!(outcome, Err(ReadError::Rejected(_))) {
+                // This server can run the query on the view's rows instead.
+                progress.deadline = Instant::now();
+            }
             match outcome.map_err(ReadError::into_message) {
                 Ok(()) => {
                     progress.read.extend(partitions);
@@ -350,7 +354,7 @@ impl PullExecution {
                 Err(ReadError::Unreachable(cause)) => {
                     result.warnings.add(Warning::for_skipped_server(cause));
                 }
-                Err(ReadError::Failed(error)) => return Err(error),
+                Err(error) => return Err(error.into_message()),
             }
             progress.read.extend(partitions);
         }

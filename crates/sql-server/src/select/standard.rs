@@ -10,10 +10,10 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
-use ottla_sql::SqlState;
 use ottla_sql::budget::MemoryBudget;
 use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
 use ottla_sql::executor::statement_error;
@@ -21,6 +21,7 @@ use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_sql::standard::Plan;
+use ottla_sql::{Engine, SqlState};
 use ottla_streams::task::InputRecord;
 use ottla_streams::{Completeness, Error, ErrorKind, to_input_record};
 use ottla_world::Worker;
@@ -52,6 +53,8 @@ const QUEUE_CAPACITY: usize = 4;
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// The time before a one-time query's first progress report, and between its reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a query that has sent no rows starts again after [`Stop::StateClosed`].
+const RESTARTS_MAX: usize = 3;
 
 /// A query's final message, or its error.
 type Outcome = Result<&'static str, Stop>;
@@ -62,6 +65,8 @@ enum Stop {
     Error(Box<ApiError>),
     /// The query was canceled, has run out of memory, or cannot read its input.
     Interrupted(String),
+    /// The state of a view has become unreadable, because the view was moved or replaced.
+    StateClosed(String),
 }
 
 impl From<String> for Stop {
@@ -84,6 +89,7 @@ struct Client {
     canceled: watch::Receiver<bool>,
     warnings: WarningCollector,
     budget: Arc<MemoryBudget>,
+    has_sent_rows: Arc<AtomicBool>,
 }
 
 enum Reader {
@@ -98,25 +104,29 @@ struct PushReader {
     first: Option<(ReadPoint, BTreeMap<String, StateReader>)>,
 }
 
-/// How a query gets its reader.
-enum Start {
-    Now(Reader),
-    AfterCatchUp { is_push: bool, states: Box<ViewStates> },
+/// The inputs from which a query can start, and start again.
+struct Execution {
+    server: Arc<Server>,
+    session: Session,
+    planned: Arc<(Engine, Plan)>,
+    views: AwaitedViews,
+    is_push: bool,
 }
 
-impl Reader {
-    async fn open(
-        server: &Arc<Server>,
-        query: &mut StandardClientQuery,
-        views: &AwaitedViews,
-        states: ViewStates,
-        is_push: bool,
-    ) -> Result<Self, ApiError> {
+impl Execution {
+    async fn prepare(&self) -> Result<StandardClientQuery, ApiError> {
+        let planned = Arc::clone(&self.planned);
+        run_blocking(move || planned.0.batch_query(&planned.1)).await
+    }
+
+    async fn open(&self, query: &mut StandardClientQuery) -> Result<Reader, ApiError> {
+        let Self { server, views, .. } = self;
+        let states = ViewStates::new(server, &self.session, query);
         let inputs = query.topics.clone();
         let config = query.config.clone();
         let names: Vec<_> = inputs.iter().map(|topic| &topic.name[..]).collect();
         let points = ReadPoints::new(server, &names);
-        if is_push {
+        if self.is_push {
             points.synchronize().await;
             let mut inputs = Inputs::open(server, &inputs, &config).await?;
             let mut first = None;
@@ -129,7 +139,7 @@ impl Reader {
                 }
                 first = Some((point, readers));
             }
-            return Ok(Self::Push(Box::new(PushReader { inputs, points, first })));
+            return Ok(Reader::Push(Box::new(PushReader { inputs, points, first })));
         }
         // A subscription receives the session's writes anyway.
         let (written, ()) =
@@ -137,7 +147,7 @@ impl Reader {
         written?;
         let scan =
             Scan::open(server, &inputs, states, query.ranges.clone(), &config, views, points);
-        Ok(Self::OneTime(Box::new(scan.await?)))
+        Ok(Reader::OneTime(Box::new(scan.await?)))
     }
 }
 
@@ -161,14 +171,18 @@ pub(super) async fn run(
     engine.memory_budget = Arc::clone(&budget);
     let language = engine.language(query, session.requested_language(&engine));
     let sources: Vec<_> = engine.catalog.expand_views(query).sources().map(str::to_owned).collect();
-    let mut query = run_blocking(move || engine.batch_query(&plan)).await?;
-    let views = AwaitedViews::new(server, session, sources.iter().map(String::as_str));
-    let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
-    let states = ViewStates::new(server, session, &query);
-    let start = if pending.is_some() {
-        Start::AfterCatchUp { is_push, states: Box::new(states) }
-    } else {
-        Start::Now(Reader::open(server, &mut query, &views, states, is_push).await?)
+    let execution = Execution {
+        server: Arc::clone(server),
+        session: session.clone(),
+        planned: Arc::new((engine, plan)),
+        views: AwaitedViews::new(server, session, sources.iter().map(String::as_str)),
+        is_push,
+    };
+    let mut query = execution.prepare().await?;
+    let pending = execution.views.pending(server);
+    let reader = match pending.map_err(|message| ApiError::new(BAD_REQUEST, message))? {
+        Some(_) => None,
+        None => Some(execution.open(&mut query).await?),
     };
     let view_change = watch_definitions(server, &sources);
     let columns = query.columns.clone();
@@ -182,11 +196,9 @@ pub(super) async fn run(
     };
     let registration = server.client_queries.register(description, push_queries_max(server))?;
     let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);
-    let client = Client { items, canceled: registration.cancelled.clone(), warnings, budget };
-    let watched = client.clone();
-    let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
-    query.set_supervisor(Supervisor::new(&client.budget, is_canceled));
-    let execution = execute(Arc::clone(server), query, start, views, reporter, client.clone());
+    let canceled = registration.cancelled.clone();
+    let client = Client { items, canceled, warnings, budget, has_sent_rows: Arc::default() };
+    let execution = execute(execution, query, reader, reporter, client.clone());
     let execution = async move {
         tokio::select! {
             outcome = execution => outcome,
@@ -222,38 +234,63 @@ async fn run_on_new_thread(
     worker.finished().await.ok_or_else(|| "its thread panicked".to_owned())
 }
 
+/// Runs a query. Without a reader, it first waits for its views to catch up.
 async fn execute(
-    server: Arc<Server>,
+    execution: Execution,
     mut query: StandardClientQuery,
-    start: Start,
-    views: AwaitedViews,
+    mut reader: Option<Reader>,
     reporter: ErrorReporter,
     client: Client,
 ) -> Outcome {
-    let read = async {
-        let reader = match start {
-            Start::Now(reader) => reader,
-            Start::AfterCatchUp { is_push, states } => {
-                while let Some(progress) = views.wait(&server).await? {
-                    views.check_withheld(&server).await?;
-                    client.send(vec![ResultItem::Progress(progress)]).await?;
-                }
-                Reader::open(&server, &mut query, &views, *states, is_push).await?
+    let attempts = async {
+        let first_warning = client.warnings.total();
+        let mut restarts = 0;
+        loop {
+            let outcome = attempt(&execution, query, reader.take(), &reporter, &client).await;
+            let is_repeatable =
+                restarts < RESTARTS_MAX && !client.has_sent_rows.load(Ordering::Relaxed);
+            if !(is_repeatable && matches!(outcome, Err(Stop::StateClosed(_)))) {
+                return outcome;
             }
-        };
-        // The end offsets are fixed, so this finds every failure that was committed with those rows.
-        client.warnings.add(views.check_failures(&server, Duration::ZERO).await?);
-        match reader {
-            Reader::Push(reader) => tokio::select! {
-                outcome = push(&server, query, *reader, &reporter, &client) => outcome,
-                error = views.wait_for_failure(&server) => Err(error.into()),
-            },
-            Reader::OneTime(scan) => one_time(&server, query, *scan, &client).await,
+            restarts += 1;
+            client.warnings.reset_to(first_warning.clone());
+            query = execution.prepare().await?;
         }
     };
     tokio::select! {
-        outcome = read => outcome,
+        outcome = attempts => outcome,
         reason = client.stopped() => Err(reason.into()),
+    }
+}
+
+async fn attempt(
+    execution: &Execution,
+    mut query: StandardClientQuery,
+    reader: Option<Reader>,
+    reporter: &ErrorReporter,
+    client: &Client,
+) -> Outcome {
+    let Execution { server, views, .. } = execution;
+    let watched = client.clone();
+    let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
+    query.set_supervisor(Supervisor::new(&client.budget, is_canceled));
+    let reader = if let Some(reader) = reader {
+        reader
+    } else {
+        while let Some(progress) = views.wait(server).await? {
+            views.check_withheld(server).await?;
+            client.send(vec![ResultItem::Progress(progress)]).await?;
+        }
+        execution.open(&mut query).await?
+    };
+    // The end offsets are fixed, so this finds every failure that was committed with those rows.
+    client.warnings.add(views.check_failures(server, Duration::ZERO).await?);
+    match reader {
+        Reader::Push(reader) => tokio::select! {
+            outcome = push(server, query, *reader, reporter, client) => outcome,
+            error = views.wait_for_failure(server) => Err(error.into()),
+        },
+        Reader::OneTime(scan) => one_time(server, query, *scan, client).await,
     }
 }
 
@@ -386,8 +423,11 @@ async fn load(
     tick_at: Option<i64>,
     client: &Client,
 ) -> Result<(), Stop> {
-    let unreadable =
-        |cause| format!("Cannot read the rows of topic '{topic}'. Run the query again: {cause}");
+    let unreadable = |cause| {
+        Stop::StateClosed(format!(
+            "Cannot read the rows of topic '{topic}'. Run the query again: {cause}"
+        ))
+    };
     while !query.has_reached_limit()
         && let Some(chunk) = reader.next_chunk(query.matches()).await.map_err(unreadable)?
     {
@@ -414,6 +454,7 @@ impl Client {
         // Wait for a slow client here if possible, where waiting does not occupy a thread.
         drop(self.items.reserve_many(QUEUE_CAPACITY - 1).await);
         let mut output = |rows: Vec<ResultRow>| {
+            self.has_sent_rows.store(true, Ordering::Relaxed);
             let sending = self.send(rows.into_iter().map(ResultItem::from).collect());
             let sent = Handle::current().block_on(sending);
             sent.map_err(|reason| Error::new(ErrorKind::Streams, reason))
@@ -457,7 +498,7 @@ impl Client {
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
             Err(Stop::Error(error)) => ResultItem::Error(error),
-            Err(Stop::Interrupted(message)) if !self.is_canceled() => {
+            Err(Stop::Interrupted(message) | Stop::StateClosed(message)) if !self.is_canceled() => {
                 ResultItem::failure_within(&self.budget, message)
             }
             Err(_) if is_push => ResultItem::Final(super::TERMINATED),

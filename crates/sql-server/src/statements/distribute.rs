@@ -29,6 +29,7 @@ use crate::persistent::find_leftovers;
 use crate::rights::{self, Action, Rights};
 use crate::select::notices::{self, Notices};
 use crate::server::{PRECEDES_REPLACEMENT, Server, VOID};
+use crate::views;
 
 const QUEUED: &str = "QUEUED";
 
@@ -180,6 +181,17 @@ pub(super) async fn run(
     session: &Session,
     dry_run_engine: &Engine,
 ) -> Result<Json, ApiError> {
+    if let Parsed::Statement(parsed) = command
+        && let Statement::Terminate(id) = &parsed.statement
+        && !session.is_rebuild_checked
+        && let Some(name) = views::find_rebuilding(server, id.as_deref()).await
+    {
+        let message = format!(
+            "The view {name} is being rebuilt, so its topic has rows of two queries. Wait until it is \
+             RUNNING, or pause, replace or drop it."
+        );
+        return Err(ApiError::for_statement(message, &parsed.text));
+    }
     let replaced = match command {
         Parsed::Statement(parsed) if server.log.is_some() => {
             server.metastore().engine.replaced_view_query(&parsed.statement)

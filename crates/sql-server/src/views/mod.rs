@@ -43,6 +43,8 @@ use skipped::SkippedRows;
 use tombstones::TombstoneWatch;
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// A rebuild that ends within this time is awaited instead of reported.
+const SHORT_REBUILD: Duration = Duration::from_secs(5);
 /// How long the gaps that other servers have found may stay unknown to this server.
 const GAPS_AGE_MAX: Duration = Duration::from_secs(10);
 
@@ -200,6 +202,22 @@ pub(crate) fn is_being_replaced(server: &Server, name: &str) -> bool {
     let metastore = server.metastore();
     let source = metastore.engine.catalog.sources.get(name);
     source.is_some_and(|view| metastore.replaced_writers.contains_key(&view.format.topic[..]))
+}
+
+/// Returns the name of a view whose replacement has not caught up. `query` restricts the search.
+pub(crate) async fn find_rebuilding(server: &Server, query: Option<&str>) -> Option<String> {
+    let names: Vec<_> = server.metastore().engine.catalog.sources.keys().cloned().collect();
+    for view in names.iter().filter_map(|name| RunningView::find(server, name)) {
+        let is_selected = query.is_none_or(|id| view.query.query.id.eq_ignore_ascii_case(id));
+        if is_selected && view.query.leftovers.is_some() {
+            let mut states = view.query.view.catch_up.subscribe();
+            let is_done = states.wait_for(|state| *state == CatchUp::Done);
+            if tokio::time::timeout(SHORT_REBUILD, is_done).await.is_err() {
+                return Some(view.name);
+            }
+        }
+    }
+    None
 }
 
 /// Describes a view for which [`is_being_replaced`] is true.

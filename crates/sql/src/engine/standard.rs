@@ -111,7 +111,10 @@ impl Engine {
 
     fn lay_out(&self, id: &str, plan: Plan, tasks: i32) -> Result<StandardQuery> {
         let physical = PhysicalPlan::new(&plan, tasks, &self.settings)?;
-        let state_hash = physical.is_stateful().then(|| hash(&physical.state_layout()));
+        let has_sort_keys = plan.fails_rows && plan.result().kind == SourceKind::Table;
+        let result_keys = if has_sort_keys { "\nresult by sort keys" } else { "" };
+        let state_hash =
+            physical.is_stateful().then(|| hash(&(physical.state_layout() + result_keys)));
         let layout = StandardLayout { tasks, state_hash };
         Ok(StandardQuery { plan, physical, layout, application_id: self.application_id(id) })
     }

@@ -330,3 +330,11 @@ pub fn to_row(data: &[Datum]) -> Row {
     };
     data.iter().map(value).collect()
 }
+
+/// Returns true if a view of a generated pipeline is rejected for the documented limit of a query's size.
+pub fn is_too_large(pipeline: &Pipeline) -> bool {
+    let mut engine = new_engine(&pipeline.sources).expect("the sources are valid");
+    let mut statements = pipeline.views.iter().map(|view| view.create_statement());
+    let error = statements.find_map(|text| create_view(&mut engine, &text, false).err());
+    error.is_some_and(|error| error.to_string().contains("The query is too large"))
+}

@@ -14,7 +14,7 @@ use super::history;
 use super::platform::Platform;
 use crate::harness::service::Service;
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true, within};
-use crate::sql_queries::deployment::{Message, new_engine, serialize_evolving};
+use crate::sql_queries::deployment::{Message, is_too_large, new_engine, serialize_evolving};
 use crate::sql_queries::standard::{record, results::to_row, servers::request};
 use crate::sql_queries::states::Logs;
 
@@ -36,7 +36,8 @@ fn pipelines_of_views_equal_sqlite_on_apache_kafka() {
 }
 
 fn for_each_group(run: impl Fn(&[(Pipeline, Vec<Message>)])) {
-    let pipelines: Vec<_> = seeds(DEFAULT_SEEDS).map(generate).collect();
+    let pipelines: Vec<_> =
+        seeds(DEFAULT_SEEDS).map(generate).filter(|(one, _)| !is_too_large(one)).collect();
     for group in pipelines.chunks(GROUP_PIPELINES) {
         println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].0.seed, group.len());
         run(group);

@@ -214,3 +214,32 @@ fn the_count_of_skipped_records_survives_a_restart() {
         until_true("the count is shown", || platform.view("COPIED")["skippedRows"] == count);
     }
 }
+
+#[test]
+fn a_failed_row_before_the_limit_is_an_error_on_every_server() {
+    let platform = Platform::start(1, 2);
+    platform.run(
+        "CREATE TABLE t (id int PRIMARY KEY, x int); INSERT INTO t VALUES (1, 0), (2, 4), (3, 6);
+         CREATE MATERIALIZED VIEW v AS SELECT id, x FROM t; FLUSH;",
+    );
+    for server in &platform.servers {
+        for clauses in ["ORDER BY id LIMIT 2", "WHERE id IN (1, 2) LIMIT 1"] {
+            let error = server.run(&format!("SELECT 12 / x FROM v {clauses};")).expect_err(clauses);
+            assert!(error.contains("by zero"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn a_view_cannot_be_terminated_during_its_rebuild() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE TABLE t (id int PRIMARY KEY, x int); INSERT INTO t VALUES (1, 0);
+         CREATE MATERIALIZED VIEW v AS SELECT id, x FROM t; FLUSH;
+         CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT id, 1 / x AS x FROM t;",
+    );
+    // The failed row keeps the rebuild from ending.
+    let error = platform.refusal("TERMINATE ALL;");
+    assert!(error.contains("The view V is being rebuilt"), "{error}");
+    platform.run("INSERT INTO t VALUES (1, 1); FLUSH; TERMINATE ALL;");
+}

@@ -205,7 +205,8 @@ impl<'z> Reader<'z> {
     /// Adds the offset at the end of text such as `040506-08`, and returns the text before it.
     fn take_offset<'t>(&mut self, text: &'t str) -> InputResult<&'t str> {
         let (start, digits) = text.split_once('-').ok_or(InputError::Syntax)?;
-        set_once(&mut self.zone, Zone::from_offset_us(offset_us(true, digits)?))?;
+        let offset_us = if digits.is_empty() { 0 } else { offset_us(true, digits)? };
+        set_once(&mut self.zone, Zone::from_offset_us(offset_us))?;
         Ok(start)
     }
 

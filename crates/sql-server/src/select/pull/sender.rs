@@ -21,6 +21,8 @@ pub(super) struct ResultSender {
     pub warnings: WarningCollector,
     /// Whether a failed row among the warnings ends the query with an error.
     pub stops_at_failure: bool,
+    /// Whether the client is another server, which gets that failed row as a warning.
+    pub is_forwarded: bool,
     /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
     started: Option<oneshot::Sender<Result<(), ApiError>>>,
     /// Number of rows left to send before the `LIMIT` is reached.
@@ -44,6 +46,7 @@ impl ResultSender {
             rows,
             warnings,
             stops_at_failure: false,
+            is_forwarded: false,
             started: Some(started),
             left: limit,
             found_keys: BTreeSet::new(),
@@ -101,7 +104,7 @@ impl ResultSender {
 
     pub async fn end(mut self, outcome: Result<(), String>) {
         let mut outcome = outcome.map_err(|error| ApiError::new(SERVER_ERROR, error));
-        if let Some(cause) = self.failure() {
+        if let Some(cause) = self.failure().filter(|_| !self.is_forwarded) {
             outcome = Err(row_error(&cause).into());
         } else if let Some(warning) = self.warnings.take_update() {
             // The channel has room if the client is still waiting for the first row.

@@ -183,13 +183,15 @@ impl Scan {
     }
 
     /// Starts to read the next part of the input, or returns `None` after the last part.
-    pub fn next_part(&mut self) -> Result<Option<Part>, String> {
+    pub fn next_part(&mut self) -> Result<Option<Part>, Stop> {
         let Some(topics) = self.remaining.pop_front() else { return Ok(None) };
         self.current = topics;
         self.extensions = 0;
         if let [Topic { name, is_stored: true, .. }] = &self.current[..] {
             let reader = self.readers.remove(name);
-            let reader = reader.ok_or_else(|| incomplete("A view has moved to another server"))?;
+            let reader = reader.ok_or_else(|| {
+                Stop::StateClosed(incomplete("A view has moved to another server"))
+            })?;
             return Ok(Some(Part::Stored(name.clone(), reader)));
         }
         self.resume().map_err(|error| error.to_string())?;
