@@ -243,3 +243,25 @@ fn a_view_cannot_be_terminated_during_its_rebuild() {
     assert!(error.contains("The view V is being rebuilt"), "{error}");
     platform.run("INSERT INTO t VALUES (1, 1); FLUSH; TERMINATE ALL;");
 }
+
+#[test]
+fn a_query_starts_again_if_its_view_is_replaced() {
+    let platform = Platform::start(1, 1);
+    platform.run(DEFINITIONS);
+    platform.produce_lines("events", 0, (0..5000).map(|id| format!("{id},a")));
+    platform.run("FLUSH;");
+    let mut session = Session::connect(&platform.servers[0]);
+    std::thread::scope(|scope| {
+        let replacing = scope.spawn(|| {
+            until_true("the query runs", || platform.run("SHOW QUERIES;").contains("REPEAT"));
+            platform.run(
+                "CREATE OR REPLACE MATERIALIZED VIEW notes AS
+                 SELECT id, MIN(note) AS note, id + 1 AS next FROM events GROUP BY id;",
+            )
+        });
+        while !replacing.is_finished() {
+            let slow = "SELECT COUNT(MD5(REPEAT(note, 20000) || id)) FROM notes;";
+            assert_eq!(session.rows(slow), ["5000"]);
+        }
+    });
+}

@@ -175,6 +175,8 @@ impl Kernel for IntegerSum {
 /// `SUM` or `AVG` of doubles. Stores the count and the [`ExactSum`].
 pub(crate) struct DoubleSum {
     pub is_average: bool,
+    /// Whether finite values whose sum is out of range give an error instead of an infinity.
+    pub fails_at_overflow: bool,
     pub result: SqlType,
 }
 
@@ -196,13 +198,15 @@ impl Kernel for DoubleSum {
     }
 
     fn result(&self, sum: &Self::State) -> CallResult {
+        let total = sum.value.to_double();
+        if self.fails_at_overflow && total.is_infinite() && sum.value.to_integer().is_some() {
+            return Err("Value out of range: overflow".to_owned());
+        }
         Ok(match sum.count {
             0 => Datum::Null,
-            count if self.is_average => Datum::Double(sum.value.to_double() / count as f64),
-            _ if self.result == SqlType::Real => {
-                convert(&Datum::Double(sum.value.to_double()), &self.result)?
-            }
-            _ => Datum::Double(sum.value.to_double()),
+            count if self.is_average => Datum::Double(total / count as f64),
+            _ if self.result == SqlType::Real => convert(&Datum::Double(total), &self.result)?,
+            _ => Datum::Double(total),
         })
     }
 

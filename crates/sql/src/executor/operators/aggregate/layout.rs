@@ -260,7 +260,8 @@ impl Call {
                 States::boxed(self, IntegerSum { is_average, result: result.clone() })
             }
             Function::DoubleSum { is_average } => {
-                let sum = DoubleSum { is_average, result: result.clone() };
+                let fails_at_overflow = self.rules == Rules::Postgresql;
+                let sum = DoubleSum { is_average, fails_at_overflow, result: result.clone() };
                 if self.rules == Rules::Postgresql && !is_average {
                     States::boxed(self, SignedSum(sum))
                 } else {
