@@ -99,6 +99,14 @@ def comparable_lines(output, options):
     return [line for line in lines if line.strip("-+")]
 
 
+def line_pattern(line: str) -> str:
+    if line == "...":
+        return r"(.*\n)*"
+    if line.endswith(": ..."):
+        return re.escape(line.removesuffix("...")) + ".+\n"
+    return re.escape(line) + "\n"
+
+
 def matches(actual, step):
     """Compares output with the page. The page may omit the SQL shell's status lines, all warnings, and other lines with `...`."""
     expected = comparable_lines(step.output, step.options)
@@ -108,5 +116,5 @@ def matches(actual, step):
             lines = [line for line in lines if not line.startswith(optional)]
     if "any order" in step.options:
         return sorted(lines) == sorted(expected)
-    pattern = "".join(r"(.*\n)*" if line == "..." else re.escape(line) + "\n" for line in expected)
+    pattern = "".join(map(line_pattern, expected))
     return re.fullmatch(pattern, "".join(line + "\n" for line in lines)) is not None

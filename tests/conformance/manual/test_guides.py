@@ -51,3 +51,10 @@ def follow(page):
 )
 def test_output_is_compared_with_the_page(shown, options, is_equal):
     assert matches("a 1\nb 2\nc 3\n", Step(1, "sh", options=options, output=shown)) == is_equal
+
+
+def test_end_of_a_line_can_be_omitted():
+    step = Step(1, "sh", options=set(), output="a: ...\nb\n")
+    assert matches("a: 1\nb\n", step)
+    assert not matches("c: 1\nb\n", step)
+    assert not matches("a: 1\nc\nb\n", step)
