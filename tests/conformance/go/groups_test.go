@@ -45,7 +45,11 @@ func join(t *testing.T, group, topic string, options ...kgo.Opt) *member {
 			defer one.guard.Unlock()
 			one.owned = append(one.owned, gained[topic]...)
 		}),
-		kgo.OnPartitionsRevoked(one.release(topic)),
+		// This callback replaces the default one, which commits.
+		kgo.OnPartitionsRevoked(func(ctx context.Context, revoking *kgo.Client, revoked map[string][]int32) {
+			_ = revoking.CommitUncommittedOffsets(ctx)
+			one.release(topic)(ctx, revoking, revoked)
+		}),
 		kgo.OnPartitionsLost(one.release(topic)),
 	)...)
 	go one.poll()
@@ -125,6 +129,7 @@ func TestMembersComeAndGo(t *testing.T) {
 			first.client.Close()
 			lags, err := admin(t).Lag(patient(t), group)
 			check(t, err)
+			equal(t, 4, len(lags[group].Lag[topic]), "partitions with a commit")
 			equal(t, 0, lags[group].Lag.Total(), "lag of the commits that were left")
 			_, err = admin(t).DeleteGroup(patient(t), group)
 			check(t, err)
