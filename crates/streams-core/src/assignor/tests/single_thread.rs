@@ -53,7 +53,7 @@ fn process_with_the_least_to_restore_takes_over() {
 
 #[test]
 fn applications_spread_over_the_processes_that_have_restored_their_state() {
-    let outcomes = |offset_sum| {
+    let outcomes = |owned, offset_sum| {
         let assign = |number: i32| {
             let config = AssignmentConfig {
                 is_single_thread: true,
@@ -61,12 +61,14 @@ fn applications_spread_over_the_processes_that_have_restored_their_state() {
                 acceptable_recovery_lag: 10,
                 ..Default::default()
             };
-            let members = vec![member("a1", INPUTS, RUNNING), member("b1", "", offset_sum)];
+            let members = vec![member("a1", owned, RUNNING), member("b1", "", offset_sum)];
             assigned_with(members, &config).join("; ")
         };
         Vec::from_iter((0..20).map(assign).collect::<std::collections::BTreeSet<_>>())
     };
     let stays = "a1: 4 active, 0 standby";
-    assert_eq!(outcomes(0), [stays, "a1: 4 active, 0 standby; b1: 0 active, 2 standby"]);
-    assert_eq!(outcomes(95), [stays, "b1: 4 active, 0 standby"]);
+    assert_eq!(outcomes(INPUTS, 0), [stays, "a1: 4 active, 0 standby; b1: 0 active, 2 standby"]);
+    // The owner releases the tasks first, and the next rebalance assigns them.
+    assert_eq!(outcomes(INPUTS, 95), [stays, "b1: 0 active, 2 standby"]);
+    assert_eq!(outcomes("", 95), [stays, "b1: 4 active, 0 standby"]);
 }
