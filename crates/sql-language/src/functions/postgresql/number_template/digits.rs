@@ -56,12 +56,14 @@ impl Digits {
             let shifted = Decimal::new(exact.unscaled, exact.scale - shift);
             let rounded = shifted.with_scale(places as i32, Rounding::HalfUp);
             // PostgreSQL shifts an integer within its type.
-            let own = match number {
-                Datum::Integer(_) => SqlType::Integer,
-                Datum::Bigint(_) => SqlType::Bigint,
-                _ => SqlType::Numeric,
+            let check = |own| convert_by(&Datum::Decimal(rounded.clone()), own, Rules::Postgresql);
+            match number {
+                // There, an INTEGER wraps around without an error.
+                Datum::Integer(_) => check(&SqlType::Integer)
+                    .map_err(|_| "This shift by V is not supported for type INTEGER. Use BIGINT")?,
+                Datum::Bigint(_) => check(&SqlType::Bigint)?,
+                _ => check(&SqlType::Numeric)?,
             };
-            convert_by(&Datum::Decimal(rounded.clone()), &own, Rules::Postgresql)?;
             rounded.plain()
         };
         let magnitude = rounded.trim_start_matches('-');
