@@ -3,6 +3,7 @@
 
 mod directory;
 mod divergence;
+mod frozen;
 mod memtables;
 mod options;
 mod snapshots;

@@ -2,12 +2,15 @@
 //!
 //! A snapshot does not keep the database open, or a slow reader would keep the task from starting again.
 
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use fjall::{Database, Snapshot};
+use fjall::Database;
 use ottla_streams_core::store::{Bounds, StoreSnapshot, StoredRange, StoredRows, collect_rows};
 use ottla_streams_core::{Error, ErrorKind, Result};
+use parking_lot::Mutex;
 
 use super::store_rows::StoreRows;
 
@@ -15,18 +18,26 @@ use super::store_rows::StoreRows;
 pub(super) struct OpenStore(Arc<Open>);
 
 struct Open {
+    /// The rows of each snapshot. They are here so that they are dropped before the database.
+    frozen: Mutex<HashMap<u64, StoreRows>>,
+    next_id: AtomicU64,
     rows: StoreRows,
     database: Database,
 }
 
 struct FrozenStore {
     store: Weak<Open>,
-    snapshot: Snapshot,
+    id: u64,
 }
 
 impl OpenStore {
     pub fn new(rows: StoreRows, database: Database) -> Self {
-        Self(Arc::new(Open { rows, database }))
+        Self(Arc::new(Open {
+            frozen: Mutex::default(),
+            next_id: AtomicU64::new(0),
+            rows,
+            database,
+        }))
     }
 }
 
@@ -44,8 +55,10 @@ impl StoredRows for OpenStore {
     }
 
     fn snapshot(&self) -> Option<Arc<dyn StoreSnapshot>> {
-        let snapshot = self.0.database.snapshot();
-        Some(Arc::new(FrozenStore { store: Arc::downgrade(&self.0), snapshot }))
+        let id = self.0.next_id.fetch_add(1, Ordering::Relaxed);
+        let rows = self.0.rows.freeze(&self.0.database);
+        self.0.frozen.lock().insert(id, rows);
+        Some(Arc::new(FrozenStore { store: Arc::downgrade(&self.0), id }))
     }
 }
 
@@ -53,7 +66,17 @@ impl FrozenStore {
     fn with_rows<T>(&self, read: impl FnOnce(&StoreRows) -> Result<T>) -> Result<T> {
         let closed = || Error::new(ErrorKind::InvalidStateStore, "the store has been closed");
         let store = self.store.upgrade().ok_or_else(closed)?;
-        read(&store.rows.at(self.snapshot.clone()))
+        let rows = store.frozen.lock()[&self.id].clone();
+        read(&rows)
+    }
+}
+
+impl Drop for FrozenStore {
+    fn drop(&mut self) {
+        let Some(store) = self.store.upgrade() else { return };
+        let rows = store.frozen.lock().remove(&self.id);
+        // This can delete files, so the lock is released first.
+        drop(rows);
     }
 }
 

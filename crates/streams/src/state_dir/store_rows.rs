@@ -12,11 +12,12 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use byteview::ByteView;
-use fjall::{Database, Iter, Keyspace, OwnedWriteBatch, Readable as _, Snapshot, UserValue};
+use fjall::{Database, Guard, Keyspace, OwnedWriteBatch, UserValue};
 use ottla_streams_core::store::{Bounds, RowChange, StoredRange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use sha2::{Digest as _, Sha256};
 
+use super::frozen::{Entries, FrozenKeyspace};
 use super::options::EngineOptions;
 use super::task_state::store_error;
 
@@ -41,33 +42,44 @@ pub(super) struct StoreRows {
     overflow: Overflow,
     /// The prefix of the store's overflow entries: its name and a zero byte.
     prefix: Arc<[u8]>,
-    /// The moment as of which the rows are read, unless it is the present.
-    snapshot: Option<Snapshot>,
+    /// The keyspaces as of the moment at which the rows are read, unless that is the present.
+    frozen: Option<Arc<[FrozenKeyspace]>>,
 }
 
 impl StoreRows {
     pub fn new(store: &str, rows: Keyspace, overflow: &Overflow) -> Self {
         let prefix = [store.as_bytes(), &[0]].concat().into();
-        Self { rows, overflow: Arc::clone(overflow), prefix, snapshot: None }
+        Self { rows, overflow: Arc::clone(overflow), prefix, frozen: None }
     }
 
-    /// Returns the rows as of a snapshot of their database.
-    pub fn at(&self, snapshot: Snapshot) -> Self {
-        Self { snapshot: Some(snapshot), ..self.clone() }
+    /// Returns the rows as they are now. No other thread may be writing to them.
+    pub fn freeze(&self, database: &Database) -> Self {
+        let end = database.seqno();
+        let frozen = self.keyspaces().map(|keyspace| FrozenKeyspace::new(keyspace, end)).collect();
+        // A later overflow keyspace has none of these rows.
+        let overflow = Arc::new(OnceLock::clone(&self.overflow));
+        Self { overflow, frozen: Some(frozen), ..self.clone() }
+    }
+
+    fn frozen(&self, keyspace: &Keyspace) -> Option<&FrozenKeyspace> {
+        let found = self.frozen.as_ref()?.iter().find(|frozen| frozen.keyspace == *keyspace);
+        Some(found.expect("all of the store's keyspaces are frozen"))
     }
 
     fn find(&self, keyspace: &Keyspace, key: &[u8]) -> Result<Option<UserValue>> {
-        let found = match &self.snapshot {
-            Some(snapshot) => snapshot.get(keyspace, key),
+        let found = match self.frozen(keyspace) {
+            Some(frozen) => frozen.get(key),
             None => keyspace.get(key),
         };
         found.map_err(|error| store_error(&error))
     }
 
-    fn scan<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Iter {
-        match &self.snapshot {
-            Some(snapshot) => snapshot.range(keyspace, range),
-            None => keyspace.range(range),
+    fn scan<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Entries {
+        match self.frozen(keyspace) {
+            Some(frozen) => {
+                frozen.range((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref)))
+            }
+            None => Box::new(keyspace.range(range).map(Guard::into_inner)),
         }
     }
 
@@ -85,7 +97,7 @@ impl StoreRows {
         let mut start = bounds.0.clone();
         let mut bytes = 0;
         for entry in self.scan::<Bytes>(&self.rows, (from, to)).rev() {
-            let (key, value) = entry.into_inner().map_err(|error| store_error(&error))?;
+            let (key, value) = entry.map_err(|error| store_error(&error))?;
             let key = Bytes::copy_from_slice(&key);
             if !bounds.contains(&key) {
                 continue;
@@ -213,7 +225,7 @@ impl StoreRows {
             to => to.clone(),
         };
         Box::new(self.scan(&self.rows, (from, to)).map(|row| {
-            let (key, value) = row.into_inner().map_err(|error| store_error(&error))?;
+            let (key, value) = row.map_err(|error| store_error(&error))?;
             Ok((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)))
         }))
     }
@@ -232,7 +244,7 @@ impl StoreRows {
         };
         let to = [&self.prefix[..], last_start, &[u8::MAX; HASH_BYTES]].concat();
         let entries = self.scan(overflow, from..=to).map(|entry| {
-            let (entry_key, entry) = entry.into_inner().map_err(|error| store_error(&error))?;
+            let (entry_key, entry) = entry.map_err(|error| store_error(&error))?;
             self.decode_entry(&entry_key, &entry)
         });
         let is_selected =

@@ -457,6 +457,54 @@ mod tests {
         );
     }
 
+    #[test]
+    fn snapshot_keeps_its_rows_but_no_later_memtables() {
+        const MEMTABLE_BYTES: u64 = 64 * 1024;
+        let all = || (Bound::Unbounded, Bound::Unbounded);
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let store: Arc<str> = "result".into();
+        let options = EngineOptions { memtable_bytes: MEMTABLE_BYTES, ..EngineOptions::default() };
+        let state = TaskState::open_with(directory.path(), std::slice::from_ref(&store), options)
+            .expect("opened");
+        let write = |key: &[u8], value: Option<&[u8]>| {
+            let change = (Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice));
+            let changes = vec![(store.clone(), vec![change])];
+            state.write(changes, &Positions::new(), &LeaderEpochs::default()).expect("written");
+        };
+        let keys = ["changed", "deleted", "kept"].map(Bytes::from);
+        keys.iter().for_each(|key| write(key, Some(b"old")));
+        let rows = state.rows(&store).expect("a store");
+        let snapshot = rows.snapshot().expect("a snapshot");
+
+        write(b"changed", Some(b"new"));
+        write(b"deleted", None);
+        write(b"", Some(b"in the overflow keyspace"));
+        for number in 0..200_u8 {
+            write(&[b'n', number], Some(&[number; 32 * 1024]));
+        }
+        let keyspace = state.stores[&store].keyspaces().next().expect("the store's keyspace");
+        keyspace.major_compact().expect("compacted");
+        let retained = keyspace.tree.version_memtable_size_sum();
+        assert!(retained < 20 * MEMTABLE_BYTES, "{retained} bytes of memtables");
+
+        let mut expected = keys.map(|key| (key, Bytes::from("old")));
+        for (key, value) in &expected {
+            assert_eq!(snapshot.get(key).expect("readable").as_ref(), Some(value));
+        }
+        for absent in [&b""[..], b"n\0"] {
+            assert_eq!(snapshot.get(&absent.into()).expect("readable"), None);
+        }
+        assert_eq!(snapshot.read(all(), usize::MAX).expect("readable"), expected);
+        expected.reverse();
+        assert_eq!(snapshot.read_backward(all(), usize::MAX).expect("readable"), expected);
+
+        drop(rows);
+        assert_eq!(
+            snapshot.read(all(), 1).expect_err("closed").kind(),
+            ErrorKind::InvalidStateStore
+        );
+    }
+
     /// There are more writes than the worker's queue can hold.
     #[test]
     fn writes_wait_for_a_busy_worker() {
