@@ -22,6 +22,7 @@ TOLERANCES = {700: 1e-5, 701: 1e-11}
 UNSORTABLE = {114, 199}
 # An internal error, a lost connection and a timeout.
 FAILURES = ("XX", "08", "57")
+OUT_OF_RANGE = "22003"
 TABLES = "SELECT oid::regclass::text FROM pg_class WHERE relname = ANY (%s) AND relkind = 'r' AND oid >= 16384 AND pg_table_is_visible(oid)"
 # The row order, and the kinds of plan to disable, for each repetition of a query in PostgreSQL.
 VARIATIONS = [
@@ -48,6 +49,11 @@ def judge(reference: Any, sql: str, expected: Answer, actual: Answer) -> tuple[O
         return Outcome.CRASHED, "internal error, lost connection or timeout"
     if expected.state:
         if not actual.state:
+            # Whether a sum of floats overflows depends on the order of its terms.
+            answers = (repeat(reference, sql, order, disabled) for order, disabled in VARIATIONS)
+            is_overflow = expected.state == OUT_OF_RANGE and FLOAT_AGGREGATE.search(sql)
+            if is_overflow and any(not answer.state and answer.rows == actual.rows for answer in answers):
+                return Outcome.UNDETERMINED, "PostgreSQL gives this answer with another row order or plan"
             return Outcome.MISSED_ERROR, ""
         return (Outcome.EQUAL if actual.state == expected.state else Outcome.OTHER_ERROR), ""
     if actual.state:

@@ -3,13 +3,12 @@
 from dataclasses import dataclass
 from typing import Any
 
-from compare import Outcome, judge
+from compare import OUT_OF_RANGE, Outcome, judge
 from mirror import mirror_tables, mirror_zone
 from report import Report
 from servers import Answer, Subject, execute
 
 WRONG = {Outcome.DIFFERENT, Outcome.MISSED_ERROR, Outcome.CRASHED}
-OUT_OF_RANGE = "22003"
 AVERAGE = "SELECT AVG(x) FROM v"
 # The regression queries whose answers differ for a reason that no general rule detects.
 ALLOWED = {
