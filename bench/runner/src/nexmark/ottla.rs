@@ -15,6 +15,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A row can pass through a repartition topic once for each of a query's shuffles.
+const QUIET_ROUNDS: usize = 5;
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Returns the CPU time from the start of the process until all results are committed.
@@ -84,11 +86,12 @@ type Offsets = BTreeMap<(String, String), (u64, u64)>;
 ///
 /// A query commits its input only after its output is stored. However, its repartition topics can
 /// always have new heartbeats. It is therefore finished when its sources have no lag, and it has then
-/// committed everything that was in its other topics without a new result. Stopping too early would
-/// fail the comparison.
+/// committed everything that was in its other topics several times without a new result. Stopping too
+/// early would fail the comparison.
 fn wait_until_drained(server: &Process, broker: &Broker, run: &Run) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let mut target: Option<(Offsets, u64)> = None;
+    let mut quiet_rounds = 0;
     loop {
         thread::sleep(POLL_INTERVAL);
         // This fails if the process has exited.
@@ -101,12 +104,17 @@ fn wait_until_drained(server: &Process, broker: &Broker, run: &Run) -> Result<()
         let results = broker.record_count(&run.results_topic())?;
         match &target {
             Some((earlier, earlier_results)) if *earlier_results == results => {
-                if has_reached(&offsets, earlier) {
-                    return Ok(());
+                if !has_reached(&offsets, earlier) {
+                    continue;
                 }
+                quiet_rounds += 1;
             }
-            _ => target = Some((offsets, results)),
+            _ => quiet_rounds = 0,
         }
+        if quiet_rounds == QUIET_ROUNDS {
+            return Ok(());
+        }
+        target = Some((offsets, results));
     }
 }
 
