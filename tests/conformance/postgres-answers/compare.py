@@ -15,6 +15,7 @@ CLOCK = re.compile(
     r"|\b(current_date|current_time|current_timestamp|localtime|localtimestamp)\b|'[^',()]*\b(now|today|tomorrow|yesterday)\b[^',()]*'",
     re.IGNORECASE,
 )
+CORRELATION = re.compile(r"\bCORR\((\w+), (\w+)\)")
 FLOAT_AGGREGATE = re.compile(r"\b(sum|avg|var_\w+|variance|stddev\w*|corr|covar_\w+|regr_\w+)\s*\(", re.IGNORECASE)
 # The relative error that a sum can have, by the OIDs of `real` and `double precision`.
 TOLERANCES = {700: 1e-5, 701: 1e-11}
@@ -68,6 +69,10 @@ def judge(reference: Any, sql: str, expected: Answer, actual: Answer) -> tuple[O
         return Outcome.UNDETERMINED, "the query reads the clock or a random number"
     if FLOAT_AGGREGATE.search(sql) and differs_by_rounding(sql, expected, actual):
         return Outcome.UNDETERMINED, "an aggregate of floats differs only by rounding"
+    if CORRELATION.search(sql):
+        exact = execute(reference, CORRELATION.sub(exact_correlation, sql))
+        if not exact.state and differs_by_rounding(sql, exact, actual):
+            return Outcome.UNDETERMINED, "PostgreSQL gives this correlation if it computes with NUMERIC"
     if reason := find_variation(reference, sql, expected, actual):
         return Outcome.UNDETERMINED, reason
     return Outcome.DIFFERENT, "order" if Counter(actual.rows) == Counter(expected.rows) else "values"
@@ -119,6 +124,16 @@ def differs_by_rounding(sql: str, expected: Answer, actual: Answer) -> bool:
     end = ending(sql)
     left, right = (answer.rows if end and end.is_ordered else sorted(answer.rows, key=repr) for answer in (expected, actual))
     return len(left) == len(right) and all(all(map(is_close, expected.types, *pair)) for pair in zip(left, right, strict=True))
+
+
+def exact_correlation(call: re.Match[str]) -> str:
+    """Returns an expression for a call of `CORR` whose squares cannot underflow. A NULL in one argument omits the row."""
+    x, y = (f"({one}::FLOAT8::TEXT::NUMERIC + 0 * {other}::FLOAT8::TEXT::NUMERIC)" for one, other in (call.group(1, 2), call.group(2, 1)))
+
+    def moment(left: str, right: str) -> str:
+        return f"(COUNT({x}) * SUM({left} * {right}) - SUM({left}) * SUM({right}))"
+
+    return f"({moment(x, y)} / NULLIF(SQRT({moment(x, x)} * {moment(y, y)}), 0))::FLOAT8"
 
 
 def find_variation(reference: Any, sql: str, expected: Answer, actual: Answer) -> str | None:
