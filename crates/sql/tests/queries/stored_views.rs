@@ -52,35 +52,49 @@ fn failed_operation_stays_null_in_a_stored_view() {
 
 #[test]
 fn stored_view_has_a_note_if_its_text_has_another_meaning() {
-    let note = |select: &str, version: u32| {
+    // The hash is that of the state under the earlier rules.
+    let note = |select: &str, hash: Option<&str>, rules: Rules| {
         let statement = format!("CREATE MATERIALIZED VIEW r AS {select};");
         let parsed = engine().parse(&statement).expect(select).remove(0);
-        let stored = engine().plan(&parsed).expect(select).to_json().to_string();
-        let text = stored.replace(r#""expressions":2"#, &format!(r#""expressions":{version}"#));
-        let plan = StatementPlan::from_json(&Json::parse(text.as_bytes()).expect("JSON"));
+        let mut plan = StatementPlan { rules, ..engine().plan(&parsed).expect(select) };
+        if rules == Rules::Standard {
+            let layout = plan.query.as_mut().and_then(|query| query.standard.as_mut());
+            layout.expect(select).state_hash = hash.map(str::to_owned);
+        }
         let mut engine = engine();
-        engine.execute_plan(&parsed, &plan.expect("a plan")).expect(select);
+        assert_eq!(engine.execute_plan(&parsed, &plan).expect(select).error, None, "{select}");
         engine.running.values().find_map(|query| query.note.clone())
     };
     let changed = [
-        ("SELECT page FROM (SELECT page || 'x' AS page FROM clicks) t", "to ||, so"),
+        ("SELECT page FROM (SELECT page || 'x' AS page FROM clicks) t", None, "to ||, so"),
         (
             "SELECT page, ROUND(AVG(user_id::DOUBLE)) AS r FROM clicks GROUP BY page",
+            Some("fc6e89900db99bc5"),
             "CREATE OR REPLACE",
         ),
-        ("SELECT page FROM clicks WHERE page LIKE 'a\\_'", "DROP MATERIALIZED VIEW R;"),
-        ("SELECT page FROM clicks ORDER BY user_id LIMIT 3", "the order of NULL"),
+        ("SELECT page FROM clicks WHERE page LIKE 'a\\_'", None, "DROP MATERIALIZED VIEW R;"),
+        (
+            "SELECT page FROM clicks ORDER BY user_id LIMIT 3",
+            Some("e8eb2b1cb1361690"),
+            "the order of NULL",
+        ),
     ];
-    for (select, expected) in changed {
-        let earlier = note(select, 1).expect(select);
+    for (select, hash, expected) in changed {
+        let earlier = note(select, hash, Rules::Standard).expect(select);
         assert!(earlier.contains(expected), "{earlier}");
-        assert_eq!(note(select, 2), None);
+        assert_eq!(note(select, hash, Rules::Postgresql), None);
     }
-    for select in [
-        "SELECT page, COUNT(*) AS n FROM clicks WHERE page LIKE 'a%' GROUP BY page",
-        "SELECT GREATEST(user_id, 1) AS g FROM clicks ORDER BY user_id NULLS FIRST LIMIT 3",
+    for (select, hash) in [
+        (
+            "SELECT page, COUNT(*) AS n FROM clicks WHERE page LIKE 'a%' GROUP BY page",
+            "186c3e889bb11ab8",
+        ),
+        (
+            "SELECT GREATEST(user_id, 1) AS g FROM clicks ORDER BY user_id NULLS FIRST LIMIT 3",
+            "a3631504dc5ece1b",
+        ),
     ] {
-        assert_eq!(note(select, 1), None);
+        assert_eq!(note(select, Some(hash), Rules::Standard), None);
     }
 }
 
