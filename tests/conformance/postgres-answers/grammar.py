@@ -151,7 +151,9 @@ OPERATIONS = {
         $int::BOOL; $jsonb::BOOL; $string LIKE '$like'; $string ILIKE '$like'; $text NOT LIKE $text; $string SIMILAR TO '$similar';
         $string ~ '$pattern'; $text !~* '$pattern'; REGEXP_LIKE($text, '$pattern', '$flags'); STARTS_WITH($string, $text); $jsonb @> $jsonb;
         $jsonb <@ '$document'; $jsonb ? $text; $jsonb ?| $path; $jsonb ?& $path; $ints @> $ints; $nums <@ $nums; $path && $path;
-        $int $compare ANY ($ints); $num $compare ALL ($nums)""",
+        $int $compare ANY ($ints); $num $compare ALL ($nums); - $float $compare ANY (ARRAY[$float, $float]);
+        ARRAY[$float, $float] @> ARRAY[- $float]; ARRAY_POSITION(ARRAY[$float, $float], - $float) IS NULL;
+        ARRAY_REMOVE(ARRAY[$float, $float], - $float) $compare ARRAY[$float]""",
     "uuid": "$text::UUID; MD5($text)::UUID; COALESCE($uuid, '00000000-0000-0000-0000-000000000002')",
     "date": """$date + $small; $date - $short; $moment::DATE; $text::DATE; DATE($instant); MAKE_DATE($short, $small, $small);
         TO_DATE(TO_CHAR($date, 'DD Mon YYYY'), 'DD Mon YYYY'); TO_DATE($text, 'YYYY-MM-DD')""",

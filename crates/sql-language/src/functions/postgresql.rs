@@ -18,7 +18,7 @@ mod time;
 
 use super::{FunctionContext, FunctionRegistry};
 use crate::datum::Datum;
-use crate::rules::Rules;
+use crate::rules::{Collation, Rules};
 pub use checks::{check_constant, fixed_type, growth};
 pub use json::{set_columns, to_jsonb};
 pub use statistics::Statistic;
@@ -56,8 +56,7 @@ pub(super) fn register(
     regex::register(functions);
     time::register(functions, function_context);
     functions.add_lenient("NULLIF", "T, T", "T", |a| {
-        let are_zeros = a.iter().all(|value| value.is_floating() && value.as_f64() == Some(0.0));
-        Ok(if a[0] == a[1] || are_zeros { Datum::Null } else { a[0].clone() })
+        Ok(if are_equal(&a[0], &a[1]) { Datum::Null } else { a[0].clone() })
     });
     let random_uuid = shared.resolve("UUID", &[], Rules::Ksqldb).expect("ksqlDB has UUID()").body;
     functions.add_strict("GEN_RANDOM_UUID", "", "UUID", move |arguments| random_uuid(arguments));
@@ -65,4 +64,9 @@ pub(super) fn register(
         let overloads = functions.scalar.get(name).unwrap_or_else(|| &shared.scalar[name]).clone();
         functions.scalar.insert(alias.to_owned(), overloads);
     }
+}
+
+/// Unlike `==`, this ignores the sign of zero and of NaN.
+fn are_equal(left: &Datum, right: &Datum) -> bool {
+    Collation::Postgresql.compare(left, right).is_eq()
 }

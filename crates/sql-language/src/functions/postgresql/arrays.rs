@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
+use super::are_equal;
 use crate::datum::{Datum, leaves};
 use crate::functions::strings::count;
 use crate::functions::{CallResult, FunctionRegistry, array_arg, integer_arg, string_arg};
@@ -54,9 +55,13 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
 fn register_comparisons(functions: &mut FunctionRegistry) {
     /// Yields whether each element of the second array is in the first. NULL is in no array.
     fn found<'a>(within: &'a [Datum], elements: &'a [Datum]) -> impl Iterator<Item = bool> {
-        let within: BTreeSet<_> =
-            leaves(within).into_iter().filter(|value| !value.is_null()).collect();
-        leaves(elements).into_iter().map(move |element| within.contains(element))
+        let compare = |left: &&Datum, right: &&Datum| Collation::Postgresql.compare(left, right);
+        let mut within = leaves(within);
+        within.retain(|value| !value.is_null());
+        within.sort_unstable_by(compare);
+        let is_within =
+            move |element| within.binary_search_by(|one| compare(one, &element)).is_ok();
+        leaves(elements).into_iter().map(is_within)
     }
     type Test = fn(&[Datum], &[Datum]) -> bool;
     let operators: [(&str, Test); 3] = [
@@ -76,7 +81,7 @@ fn any_of(arguments: &[Datum]) -> Datum {
     let [value, Datum::Array(elements), _] = arguments else { return Datum::Null };
     let is_known = |element: &&Datum| !value.is_null() && !element.is_null();
     let holds = |element| {
-        string_arg(arguments, 2).contains(match Collation::CodePoint.compare(value, element) {
+        string_arg(arguments, 2).contains(match Collation::Postgresql.compare(value, element) {
             Ordering::Less => '<',
             Ordering::Equal => '=',
             Ordering::Greater => '>',
@@ -94,7 +99,8 @@ fn any_of(arguments: &[Datum]) -> Datum {
 fn register_searches(functions: &mut FunctionRegistry) {
     fn positions(arguments: &[Datum]) -> impl Iterator<Item = i32> {
         let elements = (1..).zip(array_arg(arguments, 0));
-        elements.filter(|(_, element)| **element == arguments[1]).map(|(position, _)| position)
+        let found = elements.filter(|(_, element)| are_equal(element, &arguments[1]));
+        found.map(|(position, _)| position)
     }
     let unless_null =
         |array: &Datum, result| Ok(if array.is_null() { Datum::Null } else { result });
@@ -112,8 +118,13 @@ fn register_searches(functions: &mut FunctionRegistry) {
     functions.add_lenient("ARRAY_POSITIONS", "ARRAY<T>, T", "ARRAY<INTEGER>", move |a| {
         unless_null(&a[0], Datum::array(positions(a).map(Datum::Integer)))
     });
+    functions.add_lenient("ARRAY_REMOVE", "ARRAY<T>, T", "ARRAY<T>", move |a| {
+        let others = array_arg(a, 0).iter().filter(|element| !are_equal(element, &a[1]));
+        unless_null(&a[0], Datum::array(others.cloned()))
+    });
     functions.add_lenient("ARRAY_REPLACE", "ARRAY<T>, T, T", "ARRAY<T>", move |a| {
-        let replace = |element: &Datum| if *element == a[1] { &a[2] } else { element }.clone();
+        let replace =
+            |element: &Datum| if are_equal(element, &a[1]) { &a[2] } else { element }.clone();
         unless_null(&a[0], Datum::array(array_arg(a, 0).iter().map(replace)))
     });
 }

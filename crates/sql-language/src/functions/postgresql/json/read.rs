@@ -227,10 +227,22 @@ fn register_parts<D: Document>(
         Ok(D::element(D::argument(a), integer_arg(a, 1)).map(convert).unwrap_or_default())
     });
     functions.add_strict(path, &format!("{kind}, ARRAY<STRING>"), result, move |a| {
-        Ok(follow::<D>(a, keys_arg(a, 1)).map(convert).unwrap_or_default())
+        Ok(indented(&a[0], follow::<D>(a, keys_arg(a, 1)).map(convert).unwrap_or_default()))
     });
     let name = format!("{kind}_{function}");
     functions.add_strict(&name, &format!("{kind}, STRING, STRING..."), result, move |a| {
         Ok(follow::<D>(a, a[1..].iter().map(Datum::as_str)).map(convert).unwrap_or_default())
     });
+}
+
+/// PostgreSQL keeps the whitespace before a `json` scalar that an empty path has found, unless it
+/// removes the scalar's quotes.
+fn indented(document: &Datum, found: Datum) -> Datum {
+    let Datum::Json(text) = document else { return found };
+    match (JsonText::new(text).type_name(), found) {
+        ("object" | "array", found) | ("string", found @ Datum::String(_)) => found,
+        (_, Datum::Json(_)) => Datum::Json(text.trim_ascii_end().into()),
+        (_, Datum::String(_)) => Datum::string(text.trim_ascii_end()),
+        (_, found) => found,
+    }
 }
