@@ -116,7 +116,9 @@ def matches(ottla: Ottla) -> str:
     while (view := ottla.execute("SHOW VIEWS")[0])[3] != "0":
         time.sleep(0.1)
     seconds = time.monotonic() - start
-    return f"one change took {seconds:.1f} s; the view is {view[2]}, with {ottla.execute('SELECT region, COUNT(*) FROM notes GROUP BY 1')}"
+    rows = ottla.execute("SELECT region, COUNT(*) FROM notes GROUP BY 1")
+    assert rows == [["south", str(STORED_ORDERS)]], rows
+    return f"one change took {seconds:.1f} s; the view is {view[2]}"
 
 
 def add_customers(ottla: Ottla, numbers: range) -> None:

@@ -122,6 +122,9 @@ async fn figures(
         Some(cause) => ("ERROR", Some(cause)),
         None => (status, cause),
     };
+    // A record with many results is committed before all of them have been published.
+    let is_behind = server.cuts.history.is_behind(&query.sink_topic, &query.source_topics);
+    let lag = lag.ok().and_then(Result::ok).map(|lag| lag.max(is_behind.into()));
     let on_error = view.on_error(server);
     let skipped_rows = view.skipped_rows(server)
         + failures.count.filter(|_| on_error == OnError::Skip).unwrap_or(0);
@@ -132,7 +135,7 @@ async fn figures(
         ("cause", Json::text_or_null(cause)),
         ("queryId", text(&query.id)),
         ("sourceTopics", strings(&query.source_topics)),
-        ("lag", lag.ok().and_then(Result::ok).map_or(Json::Null, number)),
+        ("lag", lag.map_or(Json::Null, number)),
         ("stateBytes", sum("stateBytes")),
         (
             "onError",

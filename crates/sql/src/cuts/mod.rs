@@ -131,6 +131,21 @@ impl Cuts {
         self.lock().history.last_mark_of(topic).cloned()
     }
 
+    /// Returns true if a view's last mark lacks the last cut or mark of one of these sources.
+    pub fn is_behind(&self, topic: &str, sources: &[String]) -> bool {
+        let history = &self.lock().history;
+        let Some(mark) = history.last_mark_of(topic) else { return false };
+        sources.iter().any(|source| {
+            let latest = if history.is_view(source) {
+                history.last_mark_of(source).map(|input| input.ends())
+            } else {
+                history.last_cut(source).map(|(_, cut)| cut)
+            };
+            let read = mark.frontier.get(source.as_str());
+            latest.zip(read).is_some_and(|(latest, read)| !read.covers(latest))
+        })
+    }
+
     /// Returns the latest state for which each of these views' topics has a mark.
     pub fn agree<'t>(&self, topics: impl IntoIterator<Item = &'t str>) -> Option<SourceState> {
         self.lock().history.agree(topics)

@@ -102,6 +102,24 @@ fn lag_includes_the_records_behind_an_open_transaction() {
 }
 
 #[test]
+fn a_view_has_lag_until_all_matches_of_a_change_can_be_read() {
+    let platform = Platform::start(1, 1);
+    platform.run(
+        "CREATE STREAM events (id INT, note STRING)
+           WITH (KAFKA_TOPIC='events', VALUE_FORMAT='DELIMITED', PARTITIONS=3);
+         CREATE TABLE labels (id INT PRIMARY KEY, label TEXT);
+         INSERT INTO labels VALUES (1, 'old');
+         CREATE MATERIALIZED VIEW notes AS SELECT label, note FROM events JOIN labels USING (id);",
+    );
+    platform.produce_lines("events", 1, (0..30_000).map(|note| format!("1,{note}")));
+    platform.run("FLUSH;");
+    platform.run("INSERT INTO labels VALUES (1, 'new');");
+    until_true("the view has no lag", || platform.view("NOTES")["lag"] == 0);
+    let label = platform.servers[0].run("SELECT label FROM notes LIMIT 1;");
+    assert_eq!(label.expect("a row"), "label\nnew\n");
+}
+
+#[test]
 fn views_continue_after_the_topic_of_cuts_is_deleted() {
     let platform = Platform::start(1, 1);
     platform.run(DEFINITIONS);
